@@ -13,7 +13,7 @@ struct SampleObjectsTests {
     /// A value is a JSON object of the requested size, with the name and the namespace of its key.
     @Test func valuesAreObjects() throws {
         let prefixes = KubeSource.prefixes.map { String(decoding: $0, as: UTF8.self) }
-        let samples = try SampleObjects(folder: Self.folder, prefixes: prefixes)
+        let samples = try SampleObjects(directory: Self.folder, prefixes: prefixes)
         #expect(samples.count >= 60)
         var filling = ValuePool(sizeMax: 10_240, seed: 1, isText: true)
         var keys: Set<String> = []

@@ -4,7 +4,8 @@ import Testing
 
 /// Runs the conformance suite inside a test, without its slow cases.
 package enum QuickRun {
-    private static let casesFolder = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized.path
+    private static let casesDirectory = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized
+        .path
 
     /// Cases that wait for leases to expire, load a server for long, or transfer many megabytes. In this
     /// unoptimised build they take tens of seconds. `make conformance` runs them.
@@ -18,7 +19,7 @@ package enum QuickRun {
     package static func passed(
         _ program: String, _ server: String, areas: Set<String> = [], runs: Int = 1
     ) async throws -> Int {
-        let cases = try Suite.load(folder: casesFolder).filter { item in
+        let cases = try Suite.load(directory: casesDirectory).filter { item in
             !Self.slow.contains { item.id.contains($0) }
         }
         let launcher = try ServerLauncher(command: program)
@@ -27,7 +28,7 @@ package enum QuickRun {
         options.launcher = launcher
         options.areas = areas
         options.deviations = try Deviations(
-            file: casesFolder + "/../deviations.yaml", server: server)
+            file: casesDirectory + "/../deviations.yaml", server: server)
         return try await withThrowingTaskGroup(of: RunReport.self) { [options] group in
             for run in 0..<runs {
                 let dealt = cases.indices.filter { $0 % runs == run }.map { cases[$0] }

@@ -70,7 +70,9 @@ extension ConformanceTests {
             options.areas = ["kubernetes"]
             options.isExclusive = true
             // This slow case has the requests of the one on duplicates.
-            let cases = try Suite.load(folder: ConformanceTests.casesFolder).filter { !$0.id.contains("starvation") }
+            let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter {
+                !$0.id.contains("starvation")
+            }
             let report = try await Runner(cases, options: options).run()
             await proxy.stop()
             #expect(report.results.count > 20 && report.results.filter { $0.outcome != .passed }.map(\.id) == [])
@@ -82,7 +84,7 @@ extension ConformanceTests {
 
         @Test("cases that have left the area are still chosen, and excused, by their former names")
         func formerNames() async throws {
-            let cases = try Suite.load(folder: ConformanceTests.casesFolder)
+            let cases = try Suite.load(directory: ConformanceTests.casesDirectory)
             func chosen(_ areas: [String], _ filters: String...) -> [String] {
                 cases.filter { $0.isChosen(areas: areas, filters: filters) }.map(\.id)
             }

@@ -7,7 +7,7 @@ import Testing
 /// `make test-servers` sets. Each test has its own servers, because cases expect exact revisions.
 @Suite("Conformance", .timeLimit(.minutes(15))) struct ConformanceTests {
     /// The repository's directory of case files.
-    static let casesFolder =
+    static let casesDirectory =
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().path + "/conformance/cases"
 }

@@ -44,10 +44,10 @@ struct Mutation: Sendable {
         onReply = { method, request, reply in
             guard method == "/etcdserverpb.KV/Range" else { return nil }
             guard let asked = try? Etcdserverpb_RangeRequest(serializedBytes: request),
-                var answer = try? Etcdserverpb_RangeResponse(serializedBytes: reply)
+                var response = try? Etcdserverpb_RangeResponse(serializedBytes: reply)
             else { return nil }
-            change(asked, &answer)
-            return try? answer.serializedBytes()
+            change(asked, &response)
+            return try? response.serializedBytes()
         }
     }
 
@@ -55,9 +55,9 @@ struct Mutation: Sendable {
         _ path: String, _: Response.Type, _ change: @escaping @Sendable (inout Response) -> Void
     ) {
         onReply = { method, _, reply in
-            guard method == path, var answer = try? Response(serializedBytes: reply) else { return nil }
-            change(&answer)
-            return try? answer.serializedBytes()
+            guard method == path, var response = try? Response(serializedBytes: reply) else { return nil }
+            change(&response)
+            return try? response.serializedBytes()
         }
     }
 
@@ -88,7 +88,7 @@ struct StreamMutation: Sendable {
     let watch: (@Sendable (Etcdserverpb_WatchResponse) -> [Etcdserverpb_WatchResponse])?
     let keepAlive: (@Sendable (inout Etcdserverpb_LeaseKeepAliveResponse) -> Void)?
 
-    func answers(_ message: [UInt8]) -> [[UInt8]] {
+    func responses(_ message: [UInt8]) -> [[UInt8]] {
         if method == "/etcdserverpb.Watch/Watch", let watch,
             let response = try? Etcdserverpb_WatchResponse(serializedBytes: message)
         {

@@ -77,14 +77,14 @@ private final class ProxyDispatcher: RPCDispatcher {
         let deadline = call.deadline
         Task {
             do throws(RPCStatus) {
-                if let answer = mutation.instead(method, request) {
-                    call.eventLoop.execute { call.reply(answer) }
+                if let response = mutation.instead(method, request) {
+                    call.eventLoop.execute { call.reply(response) }
                     return
                 }
                 var reply = try await upstream.unary(path, request, deadline: deadline)
                 if mutation.isRepeated(method) { reply = try await upstream.unary(path, request, deadline: deadline) }
-                let answer = mutation.reply(method, request, reply)
-                call.eventLoop.execute { call.reply(answer) }
+                let response = mutation.reply(method, request, reply)
+                call.eventLoop.execute { call.reply(response) }
             } catch {
                 let status = mutation.status(error)
                 call.eventLoop.execute { call.fail(status) }
@@ -119,8 +119,8 @@ private final class ProxyStream: RPCStreamHandler {
         Task {
             do throws(RPCStatus) {
                 while let message = try await stream.next() {
-                    let answers = state.answers(message)
-                    call.eventLoop.execute { for answer in answers { call.send(answer) } }
+                    let responses = state.responses(message)
+                    call.eventLoop.execute { for response in responses { call.send(response) } }
                 }
                 call.eventLoop.execute { call.finish() }
             } catch {

@@ -10,7 +10,7 @@ extension ConformanceTests {
     @Suite("mutations", .serialized) struct MutationTests {
         /// The cases that detected each mutation when the table was written.
         private static func table() throws -> [String: [String]] {
-            let text = try String(contentsOfFile: ConformanceTests.casesFolder + "/../mutations.md", encoding: .utf8)
+            let text = try String(contentsOfFile: ConformanceTests.casesDirectory + "/../mutations.md", encoding: .utf8)
             var rows: [String: [String]] = [:]
             for line in text.split(separator: "\n") where line.hasPrefix("| ") && line.contains("`") {
                 let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
@@ -81,7 +81,7 @@ extension ConformanceTests {
         func all() async throws {
             let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
-            let plan = Plan(suite: try Suite.load(folder: ConformanceTests.casesFolder), known: try Self.table())
+            let plan = Plan(suite: try Suite.load(directory: ConformanceTests.casesDirectory), known: try Self.table())
             if plan.output == nil {
                 #expect(Set(plan.known.keys) == Set(Mutation.all.map(\.name)), "mutations.md is not of today")
             }
@@ -113,11 +113,11 @@ extension ConformanceTests {
             let server = try await launcher.start()
             let all = Set(try Self.table().values.joined())
             let caught = try await failures(
-                Mutation("nothing") { _ in }, server, of: Suite.load(folder: ConformanceTests.casesFolder),
+                Mutation("nothing") { _ in }, server, of: Suite.load(directory: ConformanceTests.casesDirectory),
                 only: Array(all), first: false, patience: .seconds(60))
             // The reference has bugs of its own in its progress notifications.
             let known = try Deviations(
-                file: ConformanceTests.casesFolder + "/../deviations.yaml", server: "etcd-3.5.1")
+                file: ConformanceTests.casesDirectory + "/../deviations.yaml", server: "etcd-3.5.1")
             #expect(caught.filter { known[$0] == nil } == [], "a truthful proxy fails cases")
             await server.discard()
         }

@@ -13,14 +13,14 @@ extension Mutation {
 
     private static let reads: [Mutation] = [
         Mutation("count one too many", in: "kv") {
-            $0.ranges { _, answer in answer.count += answer.count > 0 ? 1 : 0 }
+            $0.ranges { _, response in response.count += response.count > 0 ? 1 : 0 }
         },
         Mutation("count is of the page", in: "range") {
-            $0.ranges { asked, answer in
-                if asked.limit > 0 { answer.count = Int64(answer.kvs.count) }
+            $0.ranges { asked, response in
+                if asked.limit > 0 { response.count = Int64(response.kvs.count) }
             }
         },
-        Mutation("more is never set", in: "range") { $0.ranges { _, answer in answer.more = false } },
+        Mutation("more is never set", in: "range") { $0.ranges { _, response in response.more = false } },
         Mutation("stale read", in: "kv", "concurrency") { mutation in
             let memory = Memory<[UInt8]>()
             mutation.onReply = { method, request, reply in
@@ -35,42 +35,44 @@ extension Mutation {
                 return counter.strikes(every: 25) ? before : nil
             }
         },
-        Mutation("header revision one behind", in: "kv") { $0.ranges { _, answer in answer.header.revision -= 1 } },
+        Mutation("header revision one behind", in: "kv") { $0.ranges { _, response in response.header.revision -= 1 } },
         Mutation("mod revision one ahead", in: "kv") {
-            $0.ranges { _, answer in
-                for index in answer.kvs.indices { answer.kvs[index].modRevision += 1 }
+            $0.ranges { _, response in
+                for index in response.kvs.indices { response.kvs[index].modRevision += 1 }
             }
         },
         Mutation("version always 1", in: "kv") {
-            $0.ranges { _, answer in
-                for index in answer.kvs.indices { answer.kvs[index].version = 1 }
+            $0.ranges { _, response in
+                for index in response.kvs.indices { response.kvs[index].version = 1 }
             }
         },
         Mutation("create revision is mod revision", in: "kv") {
-            $0.ranges { _, answer in
-                for index in answer.kvs.indices { answer.kvs[index].createRevision = answer.kvs[index].modRevision }
+            $0.ranges { _, response in
+                for index in response.kvs.indices {
+                    response.kvs[index].createRevision = response.kvs[index].modRevision
+                }
             }
         },
         Mutation("a byte of a value changed", in: "kv") {
-            $0.ranges { _, answer in
-                for index in answer.kvs.indices where !answer.kvs[index].value.isEmpty {
-                    answer.kvs[index].value[0] ^= 1
+            $0.ranges { _, response in
+                for index in response.kvs.indices where !response.kvs[index].value.isEmpty {
+                    response.kvs[index].value[0] ^= 1
                 }
             }
         },
         Mutation("lease left out of rows", in: "kv") {
-            $0.ranges { _, answer in
-                for index in answer.kvs.indices { answer.kvs[index].lease = 0 }
+            $0.ranges { _, response in
+                for index in response.kvs.indices { response.kvs[index].lease = 0 }
             }
         },
         Mutation("rows in descending order", in: "kv", "range") {
-            $0.ranges { asked, answer in
-                if asked.sortOrder == .none { answer.kvs.reverse() }
+            $0.ranges { asked, response in
+                if asked.sortOrder == .none { response.kvs.reverse() }
             }
         },
         Mutation("last row of a range dropped", in: "kv") {
-            $0.ranges { asked, answer in
-                if asked.limit == 0, answer.kvs.count > 1 { answer.kvs.removeLast() }
+            $0.ranges { asked, response in
+                if asked.limit == 0, response.kvs.count > 1 { response.kvs.removeLast() }
             }
         },
         Mutation("keys_only with values", in: "range") {
@@ -105,10 +107,10 @@ extension Mutation {
             }
             mutation.onInstead = { method, _ in
                 guard method == put, counter.strikes(every: 9), let last = memory.exchange([], []), !last.isEmpty,
-                    var answer = try? Etcdserverpb_PutResponse(serializedBytes: last)
+                    var response = try? Etcdserverpb_PutResponse(serializedBytes: last)
                 else { return nil }
-                answer.header.revision += 1
-                return try? answer.serializedBytes()
+                response.header.revision += 1
+                return try? response.serializedBytes()
             }
         },
         Mutation("prev_kv left out of puts", in: "kv") {
@@ -139,8 +141,8 @@ extension Mutation {
             $0.requests(txn, Etcdserverpb_TxnRequest.self) { $0.compare = [] }
         },
         Mutation("transaction done in parts", in: "txn") {
-            $0.replies(txn, Etcdserverpb_TxnResponse.self) { answer in
-                if answer.responses.count > 1 { answer.header.revision += 1 }
+            $0.replies(txn, Etcdserverpb_TxnResponse.self) { response in
+                if response.responses.count > 1 { response.header.revision += 1 }
             }
         },
     ]

@@ -33,7 +33,8 @@ extension ConformanceTests {
             var options = RunOptions()
             options.launcher = launcher
             options.filters = ["not-enough-started-members"]
-            let report = try await Runner(try Suite.load(folder: ConformanceTests.casesFolder), options: options).run()
+            let report = try await Runner(try Suite.load(directory: ConformanceTests.casesDirectory), options: options)
+                .run()
             QuickRun.expectSuccess(report)
             #expect(report.count("pass") == 1)
         }
@@ -50,7 +51,7 @@ extension ConformanceTests {
                 "graceful-restart", "paused-process", "add-and-remove-learner", "request-bytes-flag", "tls/alpn",
             ]
             let report = try await Runner(
-                try Suite.load(folder: ConformanceTests.casesFolder), options: options
+                try Suite.load(directory: ConformanceTests.casesDirectory), options: options
             ).run()
             QuickRun.expectSuccess(report)
             #expect(report.memberCount == 3 && report.count("pass") == 4 && report.count("skip") == 1)
@@ -109,7 +110,7 @@ extension ConformanceTests {
             var options = RunOptions()
             options.target = Target(endpoints: server.target.endpoints)
             options.areas = ["kv", "txn", "lease"]
-            let cases = try Suite.load(folder: ConformanceTests.casesFolder).filter { !$0.id.contains("expir") }
+            let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter { !$0.id.contains("expir") }
             let report = try await Runner(cases, options: options).run()
             #expect(report.count("pass") > 50)
             #expect(report.results.contains { if case .skipped = $0.outcome { true } else { false } })

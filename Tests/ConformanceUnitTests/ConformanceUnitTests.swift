@@ -3,5 +3,5 @@ import Testing
 
 /// Tests the conformance suite's checkers, case format and reports. `ConformanceTests` runs it against servers.
 @Suite("Parts of the conformance suite") enum ConformanceUnitTests {
-    static let casesFolder = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized.path
+    static let casesDirectory = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized.path
 }

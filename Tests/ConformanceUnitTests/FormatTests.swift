@@ -90,7 +90,7 @@ extension ConformanceUnitTests {
 
         @Test("every case has its documentation")
         func cases() throws {
-            let cases = try Suite.load(folder: ConformanceUnitTests.casesFolder)
+            let cases = try Suite.load(directory: ConformanceUnitTests.casesDirectory)
             #expect(cases.count >= 300)
             #expect(Set(cases.map(\.area)) == Set(Suite.areas), "an area without cases")
             for item in cases {

@@ -73,9 +73,9 @@ extension ConformanceUnitTests {
 
         @Test("the known deviations name cases that exist")
         func deviations() throws {
-            let file = ConformanceUnitTests.casesFolder + "/../deviations.yaml"
+            let file = ConformanceUnitTests.casesDirectory + "/../deviations.yaml"
             let root = try Value(yaml: try String(contentsOfFile: file, encoding: .utf8), file: file)
-            let ids = Set(try Suite.load(folder: ConformanceUnitTests.casesFolder).map(\.id))
+            let ids = Set(try Suite.load(directory: ConformanceUnitTests.casesDirectory).map(\.id))
             // One list names tests of etcd, which are not in this repository.
             for server in root.fields ?? [] where server.name != "martlet-in-etcd-tests" {
                 for entry in server.value.list ?? [] {

@@ -130,19 +130,19 @@ package final class ServerProcess: Sendable {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {
             guard isRunning else { throw ProcessFailure("the server exited while starting\n\(logTail)") }
-            if await answersRead() { return }
+            if await servesRead() { return }
             try? await Task.sleep(for: .milliseconds(10))
         }
         throw ProcessFailure("the server did not serve within \(limit)\n\(logTail)")
     }
 
-    private func answersRead() async -> Bool {
+    private func servesRead() async -> Bool {
         let client = client(timeout: .milliseconds(500))
         var request = Etcdserverpb_RangeRequest()
         request.key = Data("ready".utf8)
-        let answer = try? await client.range(request)
+        let response = try? await client.range(request)
         await client.close()
-        return answer != nil
+        return response != nil
     }
 
     /// A client of this member alone, whose calls take no longer than `timeout`.

@@ -17,9 +17,9 @@ package enum Suite {
         "errors", "limits", "transport", "http", "health", "tls", "concurrency", "guarantees", "kubernetes",
     ]
 
-    /// All cases, sorted by area: those in the files under `folder` and those written in Swift.
-    package static func load(folder: String) throws -> [Case] {
-        var cases = try CaseFile.load(folder: folder) + codeCases
+    /// All cases, sorted by area: those in the files under `directory` and those written in Swift.
+    package static func load(directory: String) throws -> [Case] {
+        var cases = try CaseFile.load(directory: directory) + codeCases
         var seen: Set<String> = []
         for item in cases where !seen.insert(item.id).inserted {
             throw SuiteError("two cases are called \(item.id)")

@@ -42,18 +42,18 @@ struct CasesOption: ParsableArguments {
     /// Loads the cases from the given directory. Without one it takes those that were shipped with the program, in the
     /// tarball or the Debian package, and otherwise those of the working directory or of the checkout that built it.
     func load() throws -> [Case] {
-        if let cases { return try Suite.load(folder: cases) }
+        if let cases { return try Suite.load(directory: cases) }
         // A program that was found through PATH has no directory in its name.
         let program = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-        var folder = URL(fileURLWithPath: program ?? ProcessArguments.programPath).resolvingSymlinksInPath()
-        let home = folder.deletingLastPathComponent().path
+        var directory = URL(fileURLWithPath: program ?? ProcessArguments.programPath).resolvingSymlinksInPath()
+        let home = directory.deletingLastPathComponent().path
         var candidates = [home + "/cases", home + "/../share/martlet-conformance/cases", "conformance/cases", "cases"]
         for _ in 0..<6 {
-            folder.deleteLastPathComponent()
-            candidates.append(folder.path + "/conformance/cases")
+            directory.deleteLastPathComponent()
+            candidates.append(directory.path + "/conformance/cases")
         }
         for candidate in candidates where FileManager.default.fileExists(atPath: candidate) {
-            return try Suite.load(folder: candidate)
+            return try Suite.load(directory: candidate)
         }
         throw SuiteError("the case files are not found: name their directory with --cases")
     }

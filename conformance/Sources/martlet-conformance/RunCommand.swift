@@ -95,13 +95,13 @@ struct RunCommand: AsyncParsableCommand {
     private func checkReportFile() throws {
         guard let report else { return }
         let files = FileManager.default
-        var isFolder = false
-        let exists = files.fileExists(atPath: report, isDirectory: &isFolder)
-        let folder = URL(fileURLWithPath: report).deletingLastPathComponent().path
+        var isDirectory = false
+        let exists = files.fileExists(atPath: report, isDirectory: &isDirectory)
+        let directory = URL(fileURLWithPath: report).deletingLastPathComponent().path
         let isWritable =
             exists
-            ? !isFolder && files.isWritableFile(atPath: report)
-            : files.isWritableFile(atPath: folder)
+            ? !isDirectory && files.isWritableFile(atPath: report)
+            : files.isWritableFile(atPath: directory)
         if !isWritable { throw SuiteError("the report \(report) cannot be written") }
     }
 

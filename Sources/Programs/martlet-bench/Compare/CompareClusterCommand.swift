@@ -20,8 +20,8 @@ struct CompareClusterCommand: AsyncParsableCommand {
     private func measure(
         _ workload: CompareWorkload<ClusterContext>, isMartlet: Bool
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
-        let place = options.place(isMartlet: isMartlet)
-        let cluster = try ClusterProcesses(path: place.path, directory: place.directory + "-cluster")
+        let paths = options.paths(isMartlet: isMartlet)
+        let cluster = try ClusterProcesses(path: paths.path, directory: paths.directory + "-cluster")
         do throws(CommandError) {
             let figures = try await workload.run(
                 ClusterContext(cluster: cluster, scale: options.scale, progress: options.progress))

@@ -24,8 +24,8 @@ struct CompareCommand: AsyncParsableCommand {
     private func measure(
         _ workload: CompareWorkload<CompareContext>, isMartlet: Bool, _ samples: SampleObjects?
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
-        let place = options.place(isMartlet: isMartlet)
-        let server = try ServerProcess(path: place.path, directory: place.directory)
+        let paths = options.paths(isMartlet: isMartlet)
+        let server = try ServerProcess(path: paths.path, directory: paths.directory)
         do throws(CommandError) {
             _ = try await server.timeToStart()
             let figures = try await workload.run(

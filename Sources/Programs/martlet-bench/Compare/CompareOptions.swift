@@ -50,7 +50,7 @@ struct CompareOptions: ParsableArguments {
     var progress: Progress { json ? .none : .onTerminal() }
 
     /// The executable of one of the two servers, and the directory for its data.
-    func place(isMartlet: Bool) -> (path: String, directory: String) {
+    func paths(isMartlet: Bool) -> (path: String, directory: String) {
         (isMartlet ? martlet : etcd, "\(work)/\(isMartlet ? "martlet" : "etcd")")
     }
 

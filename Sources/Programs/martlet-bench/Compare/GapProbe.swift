@@ -57,17 +57,17 @@ struct GapProbe: Sendable {
             var last = NIODeadline.now()
             var longest = TimeAmount.zero
         }
-        let answers = NIOLockedValueBox(Responses())
+        let responses = NIOLockedValueBox(Responses())
         let end = NIODeadline.now() + .seconds(seconds)
         await withDiscardingTaskGroup { group in
             while NIODeadline.now() < end {
                 for client in clients {
                     group.addTask {
                         guard (try? await client.put(Self.request)) != nil else { return }
-                        answers.withLockedValue { answers in
+                        responses.withLockedValue { responses in
                             let now = NIODeadline.now()
-                            answers.longest = max(answers.longest, now - answers.last)
-                            answers.last = now
+                            responses.longest = max(responses.longest, now - responses.last)
+                            responses.last = now
                         }
                     }
                 }
@@ -76,7 +76,7 @@ struct GapProbe: Sendable {
             // Some writes may never be answered.
             group.cancelAll()
         }
-        let longest = answers.withLockedValue { max($0.longest, end - $0.last) }
+        let longest = responses.withLockedValue { max($0.longest, end - $0.last) }
         return Double(longest.nanoseconds) / 1e9
     }
 

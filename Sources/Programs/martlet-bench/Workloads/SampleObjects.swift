@@ -31,20 +31,20 @@ struct SampleObjects: Sendable {
     private static let fillingBytesMin = 16
 
     /// The directory of the manifests.
-    let folder: String
+    let directory: String
     let count: Int
     /// The objects for each prefix.
     private let templates: [[Template]]
 
     /// Reads the manifests of a directory. A prefix gets the objects of its own kind. If there are none, a custom
     /// resource's prefix gets the custom objects, and any other prefix gets all objects.
-    init(folder: String, prefixes: [String], root: String = "/registry/") throws(CommandError) {
-        let objects = try Manifests.read([folder]).objects
+    init(directory: String, prefixes: [String], root: String = "/registry/") throws(CommandError) {
+        let objects = try Manifests.read([directory]).objects
         var resolver = KindResolver(resource: nil)
         resolver.learn(from: objects)
         let all = objects.map { Self.template($0, resolver.kind(of: $0).resource) }
         let custom = all.filter { !$0.isBuiltIn }
-        self.folder = folder
+        self.directory = directory
         count = all.count
         templates = prefixes.map { prefix in
             let path = String(prefix.dropFirst(root.count).dropLast())
@@ -56,7 +56,7 @@ struct SampleObjects: Sendable {
 
     /// Describes the values for a report.
     static func describe(_ samples: SampleObjects?) -> String {
-        samples.map { "\($0.count) objects of \($0.folder), varied" } ?? "synthetic"
+        samples.map { "\($0.count) objects of \($0.directory), varied" } ?? "synthetic"
     }
 
     // MARK: Objects
@@ -176,11 +176,11 @@ struct SampleOptions: ParsableArguments {
     /// The objects; nil for synthetic values. An unusable directory is an error only if it was given explicitly.
     func load() throws(CommandError) -> SampleObjects? {
         let prefixes = KubeSource.prefixes.map { String(decoding: $0, as: UTF8.self) }
-        if let samples { return samples.isEmpty ? nil : try SampleObjects(folder: samples, prefixes: prefixes) }
-        let folder = SampleObjects.defaultDirectory
-        guard FileManager.default.fileExists(atPath: folder) else { return nil }
-        do throws(CommandError) { return try SampleObjects(folder: folder, prefixes: prefixes) } catch {
-            Output.error("\(folder) cannot be used, values are synthetic: \(error.message)")
+        if let samples { return samples.isEmpty ? nil : try SampleObjects(directory: samples, prefixes: prefixes) }
+        let directory = SampleObjects.defaultDirectory
+        guard FileManager.default.fileExists(atPath: directory) else { return nil }
+        do throws(CommandError) { return try SampleObjects(directory: directory, prefixes: prefixes) } catch {
+            Output.error("\(directory) cannot be used, values are synthetic: \(error.message)")
             return nil
         }
     }

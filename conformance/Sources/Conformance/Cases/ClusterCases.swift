@@ -45,9 +45,9 @@ enum ClusterCases {
         ) { context in
             var lists: Set<Set<UInt64>> = []
             for endpoint in context.target.endpoints.indices {
-                let answer: Etcdserverpb_MemberListResponse = try await context.call(
+                let response: Etcdserverpb_MemberListResponse = try await context.call(
                     RPCPath(.memberList), Etcdserverpb_MemberListRequest(), endpoint: endpoint)
-                lists.insert(Set(answer.members.map(\.id)))
+                lists.insert(Set(response.members.map(\.id)))
             }
             try context.expectEqual(lists.count, 1, "different lists of members")
         },

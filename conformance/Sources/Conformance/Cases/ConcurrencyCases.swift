@@ -91,12 +91,12 @@ enum ConcurrencyCases {
                 var request = Etcdserverpb_TxnRequest()
                 request.compare = [.value(context.key(key), equals: expected)]
                 request.success = [.put(context.key(key), value)]
-                let answer = try await context.txn(request, endpoint: endpoint)
-                kind = .compareAndSet(expected: expected, new: value, succeeded: answer.succeeded)
+                let response = try await context.txn(request, endpoint: endpoint)
+                kind = .compareAndSet(expected: expected, new: value, succeeded: response.succeeded)
             default:
                 kind = .read(nil)
-                let answer = try await context.get(key, endpoint: endpoint)
-                let seen = answer.kvs.first.map { String(decoding: $0.value, as: UTF8.self) }
+                let response = try await context.get(key, endpoint: endpoint)
+                let seen = response.kvs.first.map { String(decoding: $0.value, as: UTF8.self) }
                 known[key] = seen
                 kind = .read(seen)
             }
@@ -142,21 +142,21 @@ enum ConcurrencyCases {
             let revision = try await context.put(name, value, endpoint: endpoint)
             return .init(.write(revision: revision, changes: [.init(key, value)]), start: start, end: now())
         case 2:
-            let answer = try await context.delete(name, endpoint: endpoint)
-            if answer.deleted == 0 { return nil }
-            return .init(.write(revision: answer.revision, changes: [.init(key, nil)]), start: start, end: now())
+            let response = try await context.delete(name, endpoint: endpoint)
+            if response.deleted == 0 { return nil }
+            return .init(.write(revision: response.revision, changes: [.init(key, nil)]), start: start, end: now())
         case 3:
             var request = Etcdserverpb_TxnRequest()
             request.success = [.put(context.key(name), value), .put(context.key("t"), value)]
-            let answer = try await context.txn(request, endpoint: endpoint)
+            let response = try await context.txn(request, endpoint: endpoint)
             let changes: [RevisionHistory.Change] = [.init(key, value), .init(context.prefix + "t", value)]
-            return .init(.write(revision: answer.header.revision, changes: changes), start: start, end: now())
+            return .init(.write(revision: response.header.revision, changes: changes), start: start, end: now())
         default:
-            let answer = try await context.get(name, endpoint: endpoint)
-            let row = answer.kvs.first
+            let response = try await context.get(name, endpoint: endpoint)
+            let row = response.kvs.first
             return .init(
                 .read(
-                    revision: answer.header.revision, key: key,
+                    revision: response.header.revision, key: key,
                     value: row.map { String(decoding: $0.value, as: UTF8.self) }, modRevision: row?.modRevision ?? 0),
                 start: start, end: now())
         }
@@ -199,11 +199,11 @@ enum ConcurrencyCases {
                         request.compare = [.modRevision(key, equals: 0)]
                         request.success = [.put(key, "\(client)")]
                         request.failure = [.range(key)]
-                        let answer = try await context.txn(request, endpoint: client)
-                        if !answer.succeeded, answer.responses.first?.responseRange.kvs.count != 1 {
+                        let response = try await context.txn(request, endpoint: client)
+                        if !response.succeeded, response.responses.first?.responseRange.kvs.count != 1 {
                             throw CaseFailure("a loser does not see the winner's key")
                         }
-                        return answer.succeeded
+                        return response.succeeded
                     }
                 }
                 return try await group.reduce(0) { $0 + ($1 ? 1 : 0) }

@@ -143,13 +143,13 @@ enum FaultCases {
             let late = Task { try await context.get("a", timeout: .seconds(12)) }
             try await Task.sleep(for: .milliseconds(50))
             server.signal(SIGCONT)
-            if let answer = try? await late.value {
-                let read = answer.kvs.first?.modRevision ?? 0
+            if let response = try? await late.value {
+                let read = response.kvs.first?.modRevision ?? 0
                 try context.expect(read >= newest, "revision \(read) read after \(newest) was acknowledged")
             }
             // A read that fails is not a stale read.
-            if let answer = try? await reading.value {
-                let read = answer.kvs.first?.modRevision ?? 0
+            if let response = try? await reading.value {
+                let read = response.kvs.first?.modRevision ?? 0
                 try context.expect(read >= revision, "revision \(read) read over a pause, after \(revision)")
             }
             _ = try await eventually { try await context.put("a", "again \(round)") }

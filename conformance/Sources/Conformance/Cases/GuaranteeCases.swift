@@ -75,12 +75,12 @@ enum GuaranteeCases {
             try await group.waitForAll()
         }
         _ = try await watch.events(1000)
-        let answer = try await watch.nextResponse(within: .seconds(20))
-        try context.expectEqual(answer.events.count, 1000, "events in the response")
-        let revisions = Set(answer.events.map(\.kv.modRevision))
+        let response = try await watch.nextResponse(within: .seconds(20))
+        try context.expectEqual(response.events.count, 1000, "events in the response")
+        let revisions = Set(response.events.map(\.kv.modRevision))
         try context.expectEqual(revisions.count, 1, "revisions of the expiry")
         try context.expect(
-            answer.events.allSatisfy { $0.type == .delete && $0.hasPrevKv && $0.prevKv.lease == lease },
+            response.events.allSatisfy { $0.type == .delete && $0.hasPrevKv && $0.prevKv.lease == lease },
             "a delete has no old value")
         try context.expectEqual(try await context.list("events/").count, 0, "keys left")
     }
@@ -155,9 +155,9 @@ enum GuaranteeCases {
                         request.compare = [compare]
                         request.success = [.put(key, "\(revision)")]
                         request.failure = [.range(key)]
-                        let answer = try await context.txn(request, endpoint: server)
-                        guard !answer.succeeded else { return true }
-                        let row = answer.responses.first?.responseRange.kvs.first
+                        let response = try await context.txn(request, endpoint: server)
+                        guard !response.succeeded else { return true }
+                        let row = response.responses.first?.responseRange.kvs.first
                         try context.expectEqual(row?.version, round + 1, "version that a loser sees")
                         return false
                     }

@@ -10,11 +10,12 @@ enum HTTPCases {
             "http", "one-connection-for-two-requests",
             doc: "A connection stays open for the next request [RFC 9112, persistence]"
         ) { context in
-            let answers = try await context.target.http(
+            let responses = try await context.target.http(
                 [.init("/health"), .init("/version")], endpoint: context.endpoint
             ).map(\.text)
-            try context.expect(answers[0].contains("\"health\""), "no response to the first request: \(answers[0])")
-            try context.expect(answers[1].contains("etcdserver"), "no response to the second request: \(answers[1])")
+            try context.expect(responses[0].contains("\"health\""), "no response to the first request: \(responses[0])")
+            try context.expect(
+                responses[1].contains("etcdserver"), "no response to the second request: \(responses[1])")
         },
         Case(
             "http", "metrics-count",
@@ -36,8 +37,8 @@ enum HTTPCases {
         ) { context in
             let watch = try await context.watch("a")
             for _ in 0..<10 {
-                let answer = try await context.target.http("/version", endpoint: context.endpoint)
-                try context.expectEqual(answer.status, 200, "status of /version")
+                let response = try await context.target.http("/version", endpoint: context.endpoint)
+                try context.expectEqual(response.status, 200, "status of /version")
             }
             try await context.put("a", "1")
             try context.expectEqual(try await watch.events(1).count, 1, "events")
@@ -49,8 +50,8 @@ enum HTTPCases {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for _ in 0..<100 {
                     group.addTask {
-                        let answer = try await context.target.http("/health", endpoint: context.endpoint)
-                        try context.expectEqual(answer.status, 200, "status of /health")
+                        let response = try await context.target.http("/health", endpoint: context.endpoint)
+                        try context.expectEqual(response.status, 200, "status of /health")
                     }
                 }
                 try await group.waitForAll()
@@ -60,8 +61,8 @@ enum HTTPCases {
 
     /// The value of the first metric whose line begins with `name`.
     private static func counter(_ context: CaseContext, _ name: String) async throws -> Int {
-        let answer = try await context.target.http("/metrics", endpoint: context.endpoint)
-        for line in answer.text.split(separator: "\n") where line.hasPrefix(name) {
+        let response = try await context.target.http("/metrics", endpoint: context.endpoint)
+        for line in response.text.split(separator: "\n") where line.hasPrefix(name) {
             return Int(Double(line.split(separator: " ").last ?? "") ?? 0)
         }
         return 0

@@ -18,8 +18,8 @@ enum KVCases {
                 var request = Etcdserverpb_RangeRequest()
                 request.key = context.key("a")
                 let reply = try await other.unary(RPCPath(.range), try request.serializedBytes())
-                let answer = try Etcdserverpb_RangeResponse(serializedBytes: reply)
-                try context.expectEqual(answer.kvs.first?.modRevision, revision, "mod revision on another connection")
+                let response = try Etcdserverpb_RangeResponse(serializedBytes: reply)
+                try context.expectEqual(response.kvs.first?.modRevision, revision, "mod revision on another connection")
             }
         },
         Case(

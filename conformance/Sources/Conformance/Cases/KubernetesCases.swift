@@ -112,15 +112,15 @@ enum KubernetesCases {
                     var done = 0
                     while done < 30 {
                         let value = String((Int(String(decoding: row.value, as: UTF8.self)) ?? 0) + 1)
-                        let answer = try await context.write(
+                        let response = try await context.write(
                             .put(key, value), key, ifAt: row.modRevision, endpoint: client)
-                        if answer.succeeded {
+                        if response.succeeded {
                             done += 1
                             row.value = Data(value.utf8)
                             // The new revision is taken from the header, as the API server does.
-                            row.modRevision = answer.header.revision
+                            row.modRevision = response.header.revision
                         } else {
-                            guard let current = answer.responses.first?.responseRange.kvs.first else {
+                            guard let current = response.responses.first?.responseRange.kvs.first else {
                                 throw CaseFailure("a failure without the current value")
                             }
                             try context.expect(current.modRevision != row.modRevision, "a failure without a conflict")
@@ -225,9 +225,9 @@ enum KubernetesCases {
                 status.message, "etcdserver: mvcc: required revision has been compacted", "the error of the next page")
         }
         let watch = try await context.watch("pods/", from: listed + 1)
-        let answer = try await watch.nextResponse()
+        let response = try await watch.nextResponse()
         try context.expect(
-            answer.compactRevision > 0 || answer.events.first?.kv.modRevision == listed + 1,
+            response.compactRevision > 0 || response.events.first?.kv.modRevision == listed + 1,
             "the watch neither begins with revision \(listed + 1), nor is it cancelled with compact_revision")
         let current = try await context.list("pods/").kvs.map(\.value)
         try context.expectEqual(current, [Data("old".utf8), Data("newer".utf8)], "a new list")

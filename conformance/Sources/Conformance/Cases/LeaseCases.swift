@@ -84,10 +84,10 @@ enum LeaseCases {
             var request = Etcdserverpb_LeaseTimeToLiveRequest()
             request.id = lease
             request.keys = true
-            let answer: Etcdserverpb_LeaseTimeToLiveResponse = try await context.call(
+            let response: Etcdserverpb_LeaseTimeToLiveResponse = try await context.call(
                 RPCPath(.leaseTimeToLive), request)
-            try context.expect(answer.ttl > 0 && answer.ttl <= 61, "TTL after the restart: \(answer.ttl)")
-            try context.expectEqual(answer.keys, [context.key("a")], "keys after the restart")
+            try context.expect(response.ttl > 0 && response.ttl <= 61, "TTL after the restart: \(response.ttl)")
+            try context.expectEqual(response.keys, [context.key("a")], "keys after the restart")
             let revision = try await context.revoke(lease)
             try context.expectEqual(try await context.get("a").count, 0, "keys after the revoke at \(revision)")
         },

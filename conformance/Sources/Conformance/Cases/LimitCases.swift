@@ -58,8 +58,8 @@ enum LimitCases {
         }
         try context.expectEqual(
             refusal, RPCStatus(.resourceExhausted, "etcdserver: mvcc: database space exceeded"), "the refusal")
-        let answer: Etcdserverpb_AlarmResponse = try await context.call(RPCPath(.alarm), Etcdserverpb_AlarmRequest())
-        try context.expectEqual(answer.alarms.map(\.alarm), [.nospace], "the alarms")
+        let response: Etcdserverpb_AlarmResponse = try await context.call(RPCPath(.alarm), Etcdserverpb_AlarmRequest())
+        try context.expectEqual(response.alarms.map(\.alarm), [.nospace], "the alarms")
         let errors = try await context.status().errors
         try context.expect(errors.contains { $0.contains("NOSPACE") }, "Status.errors are \(errors)")
     }

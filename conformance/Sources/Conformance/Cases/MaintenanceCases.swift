@@ -67,9 +67,9 @@ enum MaintenanceCases {
             for endpoint in context.target.endpoints.indices {
                 // A member may be slightly behind; this read waits until it has caught up.
                 _ = try await context.revision(endpoint: endpoint)
-                let answer: Etcdserverpb_HashKVResponse = try await context.call(
+                let response: Etcdserverpb_HashKVResponse = try await context.call(
                     RPCPath(.hashKV), request, endpoint: endpoint)
-                hashes.insert(answer.hash)
+                hashes.insert(response.hash)
             }
             try context.expectEqual(hashes.count, 1, "different hashes")
         },

@@ -85,8 +85,8 @@ enum TLSCases {
             needs: [.process, .single, .openssl]
         ) { context in
             try await with(context, authenticatesClients: false) { files, server in
-                let answer = try await Shell.run(files.probe("-tls1_2", port: server.clientPort))
-                try context.expect(answer.output.contains("etcdserver"), "not served: \(answer.output.suffix(300))")
+                let response = try await Shell.run(files.probe("-tls1_2", port: server.clientPort))
+                try context.expect(response.output.contains("etcdserver"), "not served: \(response.output.suffix(300))")
             }
         },
     ]
@@ -114,10 +114,11 @@ enum TLSCases {
                     }
                 for line in all {
                     let line = line.replacing("PORT", with: String(server.clientPort))
-                    let answer = try await Shell.run(line)
-                    let isServed = answer.output.contains("etcdserver")
+                    let response = try await Shell.run(line)
+                    let isServed = response.output.contains("etcdserver")
                     try context.expect(
-                        isServed == wanted, "\(wanted ? "not served" : "served"): \(line): \(answer.output.suffix(300))"
+                        isServed == wanted,
+                        "\(wanted ? "not served" : "served"): \(line): \(response.output.suffix(300))"
                     )
                 }
                 // Clients with a valid certificate must still be served.
@@ -134,7 +135,7 @@ enum TLSCases {
         guard let launcher = context.launcher else {
             throw CaseSkip("starts a server of its own: needs --server-command")
         }
-        let files = try await TLSFiles(in: launcher.folder)
+        let files = try await TLSFiles(in: launcher.directoryPath)
         var flags = ["--cert-file", files.path("server.crt"), "--key-file", files.path("server.key")]
         if authenticatesClients { flags += ["--client-cert-auth", "--trusted-ca-file", files.path("ca.crt")] }
         let client = TLSConfiguration.client(
@@ -194,8 +195,8 @@ struct TLSFiles: Sendable {
             + "-CAfile \(path("ca.crt")) \(options) 2>&1"
     }
 
-    init(in folder: String) async throws {
-        directory = try TemporaryDirectory("tls", in: folder)
+    init(in parent: String) async throws {
+        directory = try TemporaryDirectory("tls", in: parent)
         try await authority("ca")
         try await authority("other")
         try await issue("server", serial: 2)

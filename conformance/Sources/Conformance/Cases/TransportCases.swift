@@ -21,8 +21,8 @@ enum TransportCases {
             try? await WatchReader(stream).send(context.watchRequest("a"))
             var item = await stream.next(within: .seconds(5).patient)
             if case .message(let bytes)? = item {
-                let answer = try Etcdserverpb_WatchResponse(serializedBytes: bytes)
-                try context.expect(answer.created && !answer.canceled, "the watch was not created")
+                let response = try Etcdserverpb_WatchResponse(serializedBytes: bytes)
+                try context.expect(response.created && !response.canceled, "the watch was not created")
                 item = await stream.next(within: .seconds(5).patient)
             }
             guard case .end(let status)? = item else { throw CaseFailure("the stream goes on after its deadline") }

@@ -11,13 +11,13 @@ import FoundationEssentials
 /// - `vars`: variables; `rows`: a list of maps of variables, each of which makes a case of its own (`row` names it);
 /// - `steps`: see `Step`.
 enum CaseFile {
-    /// All cases of the files under `folder`, in the order of file names.
-    static func load(folder: String) throws -> [Case] {
-        guard let files = try? FileManager.default.subpathsOfDirectory(atPath: folder) else {
-            throw SuiteError("there is no directory \(folder)")
+    /// All cases of the files under `directory`, in the order of file names.
+    static func load(directory: String) throws -> [Case] {
+        guard let files = try? FileManager.default.subpathsOfDirectory(atPath: directory) else {
+            throw SuiteError("there is no directory \(directory)")
         }
-        let paths = files.filter { $0.hasSuffix(".yaml") }.sorted().map { folder + "/" + $0 }
-        if paths.isEmpty { throw SuiteError("there are no case files under \(folder)") }
+        let paths = files.filter { $0.hasSuffix(".yaml") }.sorted().map { directory + "/" + $0 }
+        if paths.isEmpty { throw SuiteError("there are no case files under \(directory)") }
         return try paths.flatMap { path in
             try parse(try String(contentsOfFile: path, encoding: .utf8), file: path)
         }
@@ -33,38 +33,38 @@ enum CaseFile {
         let fileVariables = try variables(root["vars"], "\(file): vars")
         return try items.flatMap { item -> [Case] in
             guard let name = item["name"]?.text else { throw SuiteError("\(file): a case without a name") }
-            let place = "\(file): \(name)"
+            let location = "\(file): \(name)"
             try check(
                 item,
                 ["name", "doc", "level", "until", "needs", "flags", "required", "timeout", "vars", "rows", "steps"],
-                place)
-            let known = fileVariables.merging(try variables(item["vars"], place)) { _, new in new }
-            guard let rows = item["rows"] else { return [try make(item, root, area, name, known, place)] }
-            guard let rows = rows.list else { throw SuiteError("\(place): rows is a list") }
+                location)
+            let known = fileVariables.merging(try variables(item["vars"], location)) { _, new in new }
+            guard let rows = item["rows"] else { return [try make(item, root, area, name, known, location)] }
+            guard let rows = rows.list else { throw SuiteError("\(location): rows is a list") }
             return try rows.enumerated().map { index, row in
-                let values = known.merging(try variables(row, place)) { _, new in new }
+                let values = known.merging(try variables(row, location)) { _, new in new }
                 let label = values["row"]?.text ?? String(index + 1)
-                return try make(item, root, area, "\(name)[\(label)]", values, place)
+                return try make(item, root, area, "\(name)[\(label)]", values, location)
             }
         }
     }
 
     private static func make(
-        _ item: Value, _ root: Value, _ area: String, _ name: String, _ variables: [String: Value], _ place: String
+        _ item: Value, _ root: Value, _ area: String, _ name: String, _ variables: [String: Value], _ location: String
     ) throws -> Case {
         func inherited(_ field: String) -> Value? { item[field] ?? root[field] }
-        guard let doc = inherited("doc")?.text else { throw SuiteError("\(place): needs doc") }
-        guard let steps = item["steps"]?.list else { throw SuiteError("\(place): needs steps") }
+        guard let doc = inherited("doc")?.text else { throw SuiteError("\(location): needs doc") }
+        guard let steps = item["steps"]?.list else { throw SuiteError("\(location): needs steps") }
         let parsed = try steps.enumerated().map { index, step in
-            try Step(step, place: "\(place): step \(index + 1)")
+            try Step(step, location: "\(location): step \(index + 1)")
         }
         let scope = Scope(prefix: "", variables: variables)
         // A row may set the level and the documentation of its own case.
-        let level = try self.level(variables["level"] ?? inherited("level"), place)
-        let until = try self.level(variables["until"] ?? inherited("until"), place)
+        let level = try self.level(variables["level"] ?? inherited("level"), location)
+        let until = try self.level(variables["until"] ?? inherited("until"), location)
         return Case(
             area, name, doc: try scope.evaluate(doc).text ?? doc, level: level ?? .v34, until: until,
-            needs: try needs(inherited("needs"), place),
+            needs: try needs(inherited("needs"), location),
             serverFlags: (inherited("flags")?.list ?? []).compactMap(\.text),
             isRequired: inherited("required")?.bool ?? true,
             timeout: .seconds(Int64(inherited("timeout")?.integer ?? 60))
@@ -73,30 +73,30 @@ enum CaseFile {
         }
     }
 
-    private static func level(_ value: Value?, _ place: String) throws -> Level? {
+    private static func level(_ value: Value?, _ location: String) throws -> Level? {
         guard let text = value?.text else { return nil }
-        guard let level = Level(text) else { throw SuiteError("\(place): \(text) is not an API level") }
+        guard let level = Level(text) else { throw SuiteError("\(location): \(text) is not an API level") }
         return level
     }
 
-    private static func needs(_ value: Value?, _ place: String) throws -> Set<Need> {
+    private static func needs(_ value: Value?, _ location: String) throws -> Set<Need> {
         let names = value?.list?.compactMap(\.text) ?? value?.text.map { [$0] } ?? []
         return Set(
             try names.map { name in
-                guard let need = Need(rawValue: name) else { throw SuiteError("\(place): there is no need \(name)") }
+                guard let need = Need(rawValue: name) else { throw SuiteError("\(location): there is no need \(name)") }
                 return need
             })
     }
 
-    private static func variables(_ value: Value?, _ place: String) throws -> [String: Value] {
+    private static func variables(_ value: Value?, _ location: String) throws -> [String: Value] {
         guard let value else { return [:] }
-        guard let fields = value.fields else { throw SuiteError("\(place): variables are a map") }
+        guard let fields = value.fields else { throw SuiteError("\(location): variables are a map") }
         return Dictionary(fields.map { ($0.name, $0.value) }) { _, new in new }
     }
 
-    static func check(_ value: Value, _ names: Set<String>, _ place: String) throws {
+    static func check(_ value: Value, _ names: Set<String>, _ location: String) throws {
         for field in value.fields ?? [] where !names.contains(field.name) && field.name != "vars" {
-            throw SuiteError("\(place): \(field.name) is not known here")
+            throw SuiteError("\(location): \(field.name) is not known here")
         }
     }
 }

@@ -36,12 +36,12 @@ struct Matcher {
     }
 
     private func list(_ items: [Value], _ actual: Value?, _ field: String?, _ path: String) throws -> String? {
-        let answers = actual?.list ?? []
-        guard answers.count == items.count else {
-            return "\(path): expected \(items.count) items, got \(answers.count): \(describe(actual))"
+        let responses = actual?.list ?? []
+        guard responses.count == items.count else {
+            return "\(path): expected \(items.count) items, got \(responses.count): \(describe(actual))"
         }
         for (index, item) in items.enumerated() {
-            if let wrong = try mismatch(item, answers[index], field: field, path: "\(path).\(index)") { return wrong }
+            if let wrong = try mismatch(item, responses[index], field: field, path: "\(path).\(index)") { return wrong }
         }
         return nil
     }
@@ -177,10 +177,11 @@ struct Matcher {
         case "$set":
             var rest = items
             for wanted in argument.list ?? [] {
-                guard let place = try rest.firstIndex(where: { try mismatch(wanted, $0, field: field) == nil }) else {
+                guard let position = try rest.firstIndex(where: { try mismatch(wanted, $0, field: field) == nil })
+                else {
                     return "expected \(wanted) among the items"
                 }
-                rest.remove(at: place)
+                rest.remove(at: position)
             }
             return rest.isEmpty ? nil : "expected no other items than \(argument)"
         case "$sorted":

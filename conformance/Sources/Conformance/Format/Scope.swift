@@ -104,8 +104,8 @@ package struct Scope: Sendable {
     static func decode(hex text: String) throws -> [UInt8] {
         let digits = Array(text.utf8)
         guard digits.count % 2 == 0 else { throw SuiteError("$hex: \(text) has an odd number of digits") }
-        return try stride(from: 0, to: digits.count, by: 2).map { place in
-            guard let byte = UInt8(String(decoding: digits[place..<place + 2], as: UTF8.self), radix: 16) else {
+        return try stride(from: 0, to: digits.count, by: 2).map { position in
+            guard let byte = UInt8(String(decoding: digits[position..<position + 2], as: UTF8.self), radix: 16) else {
                 throw SuiteError("$hex: \(text) is not a hexadecimal number")
             }
             return byte

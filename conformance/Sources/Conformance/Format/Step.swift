@@ -26,24 +26,24 @@ struct Step: Sendable {
     let action: Action
     let value: Value
     let steps: [Step]
-    let place: String
+    let location: String
 
     /// The argument of the action: the method, the name of the stream, or the keys.
     var argument: Value { value[action.rawValue] ?? .null }
 
-    init(_ value: Value, place: String) throws {
+    init(_ value: Value, location: String) throws {
         guard let action = Action.allCases.first(where: { value[$0.rawValue] != nil }) else {
-            throw SuiteError("\(place): no known action in \(value)")
+            throw SuiteError("\(location): no known action in \(value)")
         }
         self.action = action
         self.value = value
-        self.place = place
+        self.location = location
         steps = try (value["steps"]?.list ?? []).enumerated().map { index, step in
-            try Step(step, place: "\(place).\(index + 1)")
+            try Step(step, location: "\(location).\(index + 1)")
         }
-        try CaseFile.check(value, Step.fields(action).union([action.rawValue, "save", "note"]), place)
-        if let expected = value["response"] { try Step.checkNames(expected, place) }
-        if let expected = value["list"] { try Step.checkNames(expected, place) }
+        try CaseFile.check(value, Step.fields(action).union([action.rawValue, "save", "note"]), location)
+        if let expected = value["response"] { try Step.checkNames(expected, location) }
+        if let expected = value["list"] { try Step.checkNames(expected, location) }
         if action == .call, let name = argument.text, !name.hasPrefix("$") { _ = try Method.named(name) }
     }
 
@@ -68,15 +68,15 @@ struct Step: Sendable {
     }
 
     /// Rejects unknown field names in an expectation. A misspelt name would match any response.
-    private static func checkNames(_ expected: Value, _ place: String) throws {
+    private static func checkNames(_ expected: Value, _ location: String) throws {
         switch expected {
-        case .list(let items): for item in items { try checkNames(item, place) }
+        case .list(let items): for item in items { try checkNames(item, location) }
         case .map(let fields):
             for field in fields {
                 guard field.name.hasPrefix("$") || FieldKind.names.contains(field.name) else {
-                    throw SuiteError("\(place): no message has a field \(field.name)")
+                    throw SuiteError("\(location): no message has a field \(field.name)")
                 }
-                try checkNames(field.value, place)
+                try checkNames(field.value, location)
             }
         default: return
         }

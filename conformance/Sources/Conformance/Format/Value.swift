@@ -44,9 +44,9 @@ package indirect enum Value: Sendable, Equatable {
         var value = self
         for part in path.split(separator: ".") {
             if case .list(let items) = value, let index = Int(part) {
-                let place = index < 0 ? items.count + index : index
-                guard items.indices.contains(place) else { return nil }
-                value = items[place]
+                let position = index < 0 ? items.count + index : index
+                guard items.indices.contains(position) else { return nil }
+                value = items[position]
             } else {
                 guard let next = value[String(part)] else { return nil }
                 value = next

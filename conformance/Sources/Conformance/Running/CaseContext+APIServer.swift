@@ -15,8 +15,8 @@ extension CaseContext {
         operation.requestPut = put
         while true {
             let known = try await read(put.key, endpoint: endpoint).kvs.first?.modRevision ?? 0
-            let answer = try await write(operation, put.key, ifAt: known, endpoint: endpoint)
-            if answer.succeeded { return answer.header.revision }
+            let response = try await write(operation, put.key, ifAt: known, endpoint: endpoint)
+            if response.succeeded { return response.header.revision }
         }
     }
 
@@ -25,8 +25,8 @@ extension CaseContext {
         while true {
             let found = try await read(key, endpoint: endpoint)
             guard let known = found.kvs.first?.modRevision else { return (found.header.revision, 0) }
-            let answer = try await write(.delete(key), key, ifAt: known, endpoint: endpoint)
-            if answer.succeeded { return (answer.header.revision, 1) }
+            let response = try await write(.delete(key), key, ifAt: known, endpoint: endpoint)
+            if response.succeeded { return (response.header.revision, 1) }
         }
     }
 

@@ -29,7 +29,7 @@ package final class CaseContext: Sendable {
         var channels: [RPCChannel] = []
     }
 
-    private let debris = Mutex(Leftovers())
+    private let leftovers = Mutex(Leftovers())
 
     package init(
         target: Target, prefix: String, endpoint: Int = 0, level: Level, server: PrivateServer? = nil,
@@ -90,31 +90,31 @@ package final class CaseContext: Sendable {
     ) async throws -> MessageStream {
         let channel = if let channel { channel } else { try await target.channel(endpoint ?? self.endpoint) }
         let stream = MessageStream(channel.stream(path, metadata: metadata.map { (name: $0.0, value: $0.1) }))
-        debris.withLock { $0.streams.append(stream) }
+        leftovers.withLock { $0.streams.append(stream) }
         return stream
     }
 
     /// Opens another connection, which is closed when the case ends.
     package func connect(_ number: Int? = nil) async throws -> RPCChannel {
         let channel = try await target.connect(number ?? endpoint)
-        debris.withLock { $0.channels.append(channel) }
+        leftovers.withLock { $0.channels.append(channel) }
         return channel
     }
 
     // MARK: Cleaning up
 
     /// Records a lease, which is revoked when the case ends.
-    package func granted(_ lease: Int64) { debris.withLock { _ = $0.leases.insert(lease) } }
+    package func granted(_ lease: Int64) { leftovers.withLock { _ = $0.leases.insert(lease) } }
 
     /// Removes the keys, leases and streams of the case. Ignores errors, because the server may be gone.
     ///
     /// This runs in a new task, because a cancelled task cannot create calls.
-    func cleanUp() async { await Task { await removeDebris() }.value }
+    func cleanUp() async { await Task { await removeLeftovers() }.value }
 
-    private func removeDebris() async {
-        let left = debris.withLock { debris in
-            defer { debris = Leftovers() }
-            return debris
+    private func removeLeftovers() async {
+        let left = leftovers.withLock { leftovers in
+            defer { leftovers = Leftovers() }
+            return leftovers
         }
         for stream in left.streams { stream.cancel() }
         for channel in left.channels { await channel.close() }

@@ -21,7 +21,7 @@ package final class ServerLauncher: Sendable {
     }
 
     /// The directory for the files of servers and cases. `discard` removes it.
-    package var folder: String { directory.path }
+    package var directoryPath: String { directory.path }
 
     /// Starts a server with an empty store and waits until it serves.
     ///

@@ -23,22 +23,22 @@ extension StepRunner {
         let (method, stream) = try stream(step)
         let create = Value.map([.init(name: "create_request", value: step.value["create"] ?? .map([]))])
         try await stream.send(try encode(method, create))
-        let answer = try await next(stream, method, within: .seconds(10).patient)
+        let response = try await next(stream, method, within: .seconds(10).patient)
         try check(
-            .map([.init(name: "created", value: .bool(true)), .init(name: "events", value: .null)]), answer, method)
+            .map([.init(name: "created", value: .bool(true)), .init(name: "events", value: .null)]), response, method)
         if let expected = step.value["response"] {
-            try check(expected, answer, method)
+            try check(expected, response, method)
         } else {
-            try check(.map([.init(name: "canceled", value: .null)]), answer, method)
+            try check(.map([.init(name: "canceled", value: .null)]), response, method)
         }
-        try await save(step, answer)
+        try await save(step, response)
     }
 
     func expect(_ step: Step) async throws {
         let (method, stream) = try stream(step)
-        let answer = try await next(stream, method, within: try limit(step, "within", milliseconds: 10_000).patient)
-        try check(step.value["response"] ?? .map([]), answer, method)
-        try await save(step, answer)
+        let response = try await next(stream, method, within: try limit(step, "within", milliseconds: 10_000).patient)
+        try check(step.value["response"] ?? .map([]), response, method)
+        try await save(step, response)
     }
 
     func events(_ step: Step) async throws {
@@ -47,21 +47,21 @@ extension StepRunner {
         let deadline = ContinuousClock.now + (try limit(step, "within", milliseconds: 10_000)).patient
         var events: [Value] = []
         while events.count < expected.count {
-            let answer = try await next(stream, method, within: deadline - .now)
-            if answer["canceled"] != nil { throw CaseFailure("the watch was cancelled: \(answer)") }
+            let response = try await next(stream, method, within: deadline - .now)
+            if response["canceled"] != nil { throw CaseFailure("the watch was cancelled: \(response)") }
             if let id = step.value["watch_id"] {
-                try check(.map([.init(name: "watch_id", value: id)]), answer, method)
+                try check(.map([.init(name: "watch_id", value: id)]), response, method)
             }
             if let revision = step.value["revision"] {
                 try check(
-                    .map([.init(name: "header", value: .map([.init(name: "revision", value: revision)]))]), answer,
+                    .map([.init(name: "header", value: .map([.init(name: "revision", value: revision)]))]), response,
                     method)
             }
-            events += answer["events"]?.list ?? []
+            events += response["events"]?.list ?? []
         }
-        let answer = Value.map([.init(name: "events", value: .list(events))])
-        try check(.map([.init(name: "events", value: .list(expected))]), answer, method)
-        try await save(step, answer)
+        let response = Value.map([.init(name: "events", value: .list(events))])
+        try check(.map([.init(name: "events", value: .list(expected))]), response, method)
+        try await save(step, response)
     }
 
     func silence(_ step: Step) async throws {
@@ -122,22 +122,22 @@ extension StepRunner {
             let value = try scope.resolve(body, method: isNamed ? "Lock/" : "")
             if case .bytes(let raw) = value { request.body = raw } else { request.body = Array(value.json.utf8) }
         }
-        let answer = try await context.target.http([request], endpoint: context.endpoint)[0]
+        let response = try await context.target.http([request], endpoint: context.endpoint)[0]
         let matcher = Matcher(scope: scope, method: "HTTP")
         var wrong: String?
         if let expected = step.value["status"] {
-            wrong = try matcher.mismatch(expected, .integer(Int128(answer.status)), path: "status")
+            wrong = try matcher.mismatch(expected, .integer(Int128(response.status)), path: "status")
         }
         if wrong == nil, let expected = step.value["headers"] {
-            let headers = Value.map(answer.headers.map { .init(name: $0.name, value: .text($0.value)) })
+            let headers = Value.map(response.headers.map { .init(name: $0.name, value: .text($0.value)) })
             wrong = try matcher.mismatch(expected, headers, path: "headers")
         }
         if wrong == nil, let expected = step.value["text"] {
-            wrong = try matcher.mismatch(expected, .text(answer.text), path: "text")
+            wrong = try matcher.mismatch(expected, .text(response.text), path: "text")
         }
         if step.value["json"] != nil || step.value["save"] != nil {
-            guard var json = try? Value(json: answer.body) else {
-                throw CaseFailure("no JSON: \(answer.text.prefix(300))")
+            guard var json = try? Value(json: response.body) else {
+                throw CaseFailure("no JSON: \(response.text.prefix(300))")
             }
             // The JSON gateway encodes bytes as base64.
             if words[1].hasPrefix("/v3") { json = Method.withBytes(json, field: nil, method: "HTTP") }
@@ -147,7 +147,7 @@ extension StepRunner {
             try await save(step, json)
         }
         if let wrong {
-            throw CaseFailure("\(wrong); \(answer.status) \(answer.text.prefix(200))")
+            throw CaseFailure("\(wrong); \(response.status) \(response.text.prefix(200))")
         }
     }
 }

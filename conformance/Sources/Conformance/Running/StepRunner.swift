@@ -26,7 +26,7 @@ final class StepRunner {
             } catch let status as RPCStatus {
                 throw CaseFailure("\(step.label(in: scope)): \(status)")
             } catch let error as SuiteError {
-                throw SuiteError("\(step.place): \(error)")
+                throw SuiteError("\(step.location): \(error)")
             }
         }
     }
@@ -113,11 +113,11 @@ final class StepRunner {
         } catch {
             return try check(step, error)
         }
-        let answer = try method.decode(reply)
-        if method.name == "Lease/LeaseGrant", let id = answer["ID"]?.integer { context.granted(Int64(id)) }
-        if let expected = step.value["error"] { throw CaseFailure("expected error \(expected), got \(answer)") }
-        if let expected = step.value["response"] { try check(expected, answer, method) }
-        try await save(step, answer)
+        let response = try method.decode(reply)
+        if method.name == "Lease/LeaseGrant", let id = response["ID"]?.integer { context.granted(Int64(id)) }
+        if let expected = step.value["error"] { throw CaseFailure("expected error \(expected), got \(response)") }
+        if let expected = step.value["response"] { try check(expected, response, method) }
+        try await save(step, response)
     }
 
     func metadata(_ step: Step) -> [(String, String)] {
@@ -128,9 +128,9 @@ final class StepRunner {
         }
     }
 
-    func check(_ expected: Value, _ answer: Value, _ method: Method) throws {
+    func check(_ expected: Value, _ response: Value, _ method: Method) throws {
         let matcher = Matcher(scope: scope, method: method.name)
-        if let wrong = try matcher.mismatch(expected, answer) { throw CaseFailure(wrong) }
+        if let wrong = try matcher.mismatch(expected, response) { throw CaseFailure(wrong) }
     }
 
     /// Compares a status with the step's `error`.
@@ -144,11 +144,11 @@ final class StepRunner {
         if let wrong = try matcher.mismatch(expected, actual, path: "error") { throw CaseFailure(wrong) }
     }
 
-    func save(_ step: Step, _ answer: Value) async throws {
+    func save(_ step: Step, _ response: Value) async throws {
         for field in step.value["save"]?.fields ?? [] {
             guard let path = field.value.text else { throw SuiteError("save: \(field.name) needs a path") }
             // JSON leaves out zeros, so a missing path stands for 0.
-            scope.variables[field.name] = answer.at(path: path) ?? .integer(0)
+            scope.variables[field.name] = response.at(path: path) ?? .integer(0)
         }
     }
 
@@ -186,20 +186,20 @@ final class StepRunner {
 
     private func grant(_ step: Step) async throws {
         let request = Value.map([.init(name: "TTL", value: step.value["ttl"] ?? .integer(60))])
-        let answer = try await unary("Lease/LeaseGrant", request)
-        guard let name = step.argument.text, let id = answer["ID"]?.integer else {
-            throw CaseFailure("no lease: \(answer)")
+        let response = try await unary("Lease/LeaseGrant", request)
+        guard let name = step.argument.text, let id = response["ID"]?.integer else {
+            throw CaseFailure("no lease: \(response)")
         }
         context.granted(Int64(id))
         scope.variables[name] = .integer(id)
-        try await save(step, answer)
+        try await save(step, response)
     }
 }
 
 extension Step {
     /// The number and action of the step, for messages.
     func label(in scope: Scope) -> String {
-        let number = place.firstRange(of: "step ").map { place[$0.upperBound...] } ?? ""
+        let number = location.firstRange(of: "step ").map { location[$0.upperBound...] } ?? ""
         let shown = argument.text.flatMap { try? scope.evaluate($0) } ?? argument
         return "step \(number), \(action.rawValue) \(shown)"
     }

@@ -50,8 +50,8 @@ final class WriteLoad: Sendable {
             do throws(RPCStatus) {
                 switch random.next(in: 0..<10) {
                 case 0:
-                    let answer = try await context.delete(key, endpoint: writer)
-                    if answer.deleted > 0 { note(answer.revision, Int(answer.deleted)) }
+                    let response = try await context.delete(key, endpoint: writer)
+                    if response.deleted > 0 { note(response.revision, Int(response.deleted)) }
                 // An API server changes one key at a time.
                 case 1...2 where !context.isAPIServer:
                     var request = Etcdserverpb_TxnRequest()
