@@ -92,14 +92,12 @@ extension Raft {
             becomeCandidate()
             (request, requestTerm) = (.vote, term)
         }
-        let last = log.last
         let context: Bytes = kind == .transfer ? Message.transferContext : vouches ? Message.vouchContext : Bytes()
         let commit: LogIndex = vouches && wasInStep ? log.commit : .zero
         for member in tracker.configuration.voters.members where member != id {
-            send(
-                Message(
-                    type: request, to: member, term: requestTerm, logTerm: last.term, index: last.index,
-                    commit: commit, context: context))
+            var message = Message(type: request, to: member, term: requestTerm, commit: commit, context: context)
+            message.candidateLastEntry = log.last
+            send(message)
         }
         // A candidate's pre-vote for itself counts at once. Its vote counts when it is durable (`countOwnVote`).
         if kind == .preElection {
@@ -143,9 +141,9 @@ extension Raft {
     /// after a loss of data. After a majority of the disks was restored from old copies, a member with an intact disk
     /// can have the greater last term: as a leader it would contradict everybody else.
     private func lacksCommitted(_ response: Message) -> Bool {
-        guard response.logTerm > .zero else { return false }
-        return response.commit > log.lastIndex
-            || log.contradicts(EntryID(term: response.logTerm, index: response.commit))
+        let committed = response.voterCommittedEntry
+        guard committed.term > .zero else { return false }
+        return committed.index > log.lastIndex || log.contradicts(committed)
     }
 
     /// Takes over the commit index in a refused vote, if this log has the entry: a committed entry stays committed.
@@ -157,7 +155,7 @@ extension Raft {
     @discardableResult
     mutating func learnCommit(fromRefusal message: Message) -> Bool {
         guard message.reject, role != .leader, message.commit > log.commit,
-            log.matches(EntryID(term: message.logTerm, index: message.commit))
+            log.matches(message.voterCommittedEntry)
         else { return false }
         log.commit(through: message.commit)
         guard log.hasUnappliedChanges, role != .follower else { return false }
@@ -177,7 +175,7 @@ extension Raft {
     /// Grants or refuses a vote. Source: the paper, sections 5.2 and 5.4.1. Learners vote too: a learner may have been
     /// promoted and not know it yet.
     mutating func handleVoteRequest(_ message: Message) {
-        let last = EntryID(term: message.logTerm, index: message.index)
+        let last = message.candidateLastEntry
         if isRecovering && !provesNewestState(message) || last.precedes(candidateLastMin) { return }
         let isPreVote = message.type == .preVote
         let response: MessageType = isPreVote ? .preVoteResponse : .voteResponse
@@ -197,10 +195,9 @@ extension Raft {
     }
 
     private mutating func sendVote(_ type: MessageType, to candidate: MemberID, term: Term, reject: Bool) {
-        send(
-            Message(
-                type: type, to: candidate, term: term, logTerm: log.term(atCommitted: log.commit), commit: log.commit,
-                reject: reject))
+        var response = Message(type: type, to: candidate, term: term, reject: reject)
+        response.voterCommittedEntry = EntryID(term: log.term(atCommitted: log.commit), index: log.commit)
+        send(response)
     }
 
     /// Refuses a vote. The answer has this member's commit index: see `learnCommit(fromRefusal:)`.

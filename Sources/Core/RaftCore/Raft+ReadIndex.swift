@@ -14,7 +14,9 @@ extension Raft {
         }
         if leader == .none { throw .noLeader }
         let question = Entry(term: .zero, index: .zero, payload: ReadQueue.encode(context))
-        send(Message(type: .readIndex, to: leader, logTerm: term, entries: [question]))
+        var request = Message(type: .readIndex, to: leader, entries: [question])
+        request.readerTerm = term
+        send(request)
     }
 
     /// A read of a follower. Dropped when this member does not lead or has too many; the follower asks again.
@@ -27,7 +29,7 @@ extension Raft {
     /// A follower asks after its reads have begun, so a question that names this term proves as much as the answer to a
     /// round. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
     private func confirmsLeadership(_ question: Message) -> Bool {
-        question.logTerm == term && question.recovery == 0 && hasCommittedInTerm
+        question.readerTerm == term && question.recovery == 0 && hasCommittedInTerm
             && tracker.isQuorum(id, question.from, commit: log.commit)
     }
 

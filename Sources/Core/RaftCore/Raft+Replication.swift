@@ -68,10 +68,12 @@ extension Raft {
         // An empty append after a heartbeat's answer searches for lost messages, so it needs an answer.
         let isNotice =
             configuration.sendsCommitNotices && entries.isEmpty && progress.state == .replicate && progress.probesPaused
-        send(
-            Message(
-                type: .append, to: tracker.progress.members[position], logTerm: previousTerm, index: previous,
-                commit: log.commit, entries: entries, context: isNotice ? Message.commitNoticeContext : Bytes()))
+        var append = Message(
+            type: .append, to: tracker.progress.members[position], commit: log.commit, entries: entries,
+            context: isNotice ? Message.commitNoticeContext : Bytes())
+        append.previousEntry = EntryID(term: previousTerm, index: previous)
+        send(append)
+
         let bytes = entries.reduce(0) { $0 + $1.sizeBytes }
         tracker.progress[at: position].sentEntries(count: entries.count, bytes: bytes)
         tracker.progress[at: position].sentCommit(log.commit)
@@ -115,12 +117,12 @@ extension Raft {
     /// The member's log lacks the entry before those that were sent. Its hint and the terms of this log tell where to
     /// try next, and skip whole terms. Source: the paper, end of section 5.3.
     private mutating func handleRejection(_ message: Message, position: Int) {
-        var hint = message.rejectHint
-        if message.logTerm > .zero {
-            // The member's log has `logTerm` at its hint. Entries of this log with a greater term cannot match.
-            hint = log.conflictHint(at: message.rejectHint, term: message.logTerm).index
+        var hint = message.conflictHint
+        if hint.term > .zero {
+            // The member's log contains the hinted entry. Entries of this log with a greater term cannot match.
+            hint = log.conflictHint(at: hint.index, term: hint.term)
         }
-        guard tracker.progress[at: position].retreat(rejected: message.index, hint: hint) else { return }
+        guard tracker.progress[at: position].retreat(rejected: message.index, hint: hint.index) else { return }
         if tracker.progress[at: position].state == .replicate { tracker.progress[at: position].becomeProbe() }
         noteOwed(position: position)
     }
@@ -182,7 +184,7 @@ extension Raft {
             send(Message(type: .appendResponse, to: message.from, index: log.commit))
             return
         }
-        let previous = EntryID(term: message.logTerm, index: message.index)
+        let previous = message.previousEntry
         if try log.append(after: previous, message.entries) {
             let last = message.index.advanced(by: message.entries.count)
             log.commit(through: min(message.commit, last))
@@ -191,18 +193,17 @@ extension Raft {
             return
         }
         if message.index == log.commit { throw .contradictsCommitted(message.index) }
-        let hint = log.conflictHint(at: message.index, term: message.logTerm)
-        send(
-            Message(
-                type: .appendResponse, to: message.from, logTerm: hint.term, index: message.index, reject: true,
-                rejectHint: hint.index))
+
+        var rejection = Message(type: .appendResponse, to: message.from, index: previous.index, reject: true)
+        rejection.conflictHint = log.conflictHint(at: previous.index, term: previous.term)
+        send(rejection)
     }
 
     /// Compares the terms of a leader's entries with those of the entries that are committed here. Every leader has all
     /// committed entries (the paper, section 5.4). A leader that lacks some is detected at the latest by the first
     /// entry of its own term.
     private func checkCommitted(_ message: Message) throws(RaftError) {
-        var last = EntryID(term: message.logTerm, index: message.index)
+        var last = message.previousEntry
         if log.contradicts(last) { throw .contradictsCommitted(last.index) }
         for entry in message.entries where entry.index <= log.commit && entry.term != last.term {
             last = EntryID(term: entry.term, index: entry.index)

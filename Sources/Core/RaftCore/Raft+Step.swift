@@ -81,8 +81,8 @@ extension Raft {
         case .readIndex:
             if message.term != .zero { throw .malformed(message.type) }
         case .append:
-            if message.term == .zero || message.logTerm > message.term { throw .malformed(message.type) }
-            var previous = EntryID(term: message.logTerm, index: message.index)
+            var previous = message.previousEntry
+            if message.term == .zero || previous.term > message.term { throw .malformed(message.type) }
             for entry in message.entries {
                 let isNext = entry.index == previous.index.advanced(by: 1) && entry.term >= previous.term
                 if !isNext || entry.term > message.term { throw .malformed(message.type) }

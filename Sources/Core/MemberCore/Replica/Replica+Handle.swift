@@ -114,8 +114,7 @@ extension Replica {
             if mayKnow, !isConfirmed { return askForEcho(message) }
             if let loss { throw loss }
             if asksForVote, isAcceptingLoss {
-                let last = EntryID(term: message.logTerm, index: message.index)
-                hear(message.from, last: last, bootstrap: message.bootstrap)
+                hear(message.from, last: message.candidateLastEntry, bootstrap: message.bootstrap)
             }
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {

@@ -38,9 +38,8 @@ package struct Message: Sendable, Hashable {
     package var from: MemberID
     /// The sender's term; zero for `propose` and `readIndex`, which bind to no term.
     package var term: Term
-    /// `append`: the term at `index`. `vote`, `preVote`: the term of the candidate's last entry. A rejecting
-    /// `appendResponse`: the term at `rejectHint`. `voteResponse`, `preVoteResponse`: the term at `commit`.
-    /// `readIndex`: the sender's term.
+    /// The wire field behind `previousEntry`, `candidateLastEntry`, `conflictHint`, `voterCommittedEntry` and
+    /// `readerTerm`. In `propose`, Raft's caller defines its meaning.
     package var logTerm: Term
     /// `append`: the entry before the first of `entries`. `appendResponse`: the last entry known to match, or the
     /// rejected `index`. `vote`, `preVote`: the candidate's last entry. `readIndexResponse`: the read index.
