@@ -36,7 +36,7 @@ struct EncodedList<Element: ListElement>: Sendable {
             do throws(WireError) {
                 _ = try reader.nextField()
                 return try Element(decoding: try reader.bytes())
-            } catch { invariantFailed("a malformed own record: \(error)") }
+            } catch { invariantFailed("a stored auth record is malformed: \(error)") }
         }
     }
 

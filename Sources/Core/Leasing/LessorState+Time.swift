@@ -183,10 +183,10 @@ extension LessorState {
     func checkInvariants() {
         for (id, lease) in leases {
             for key in lease.keys { invariant(attachments[key]?.lease == id, "key \(key) is on two leases") }
-            invariant((lease.deadline != nil) == isPrimary, "lease \(id) has a deadline, or none, against the role")
+            invariant((lease.deadline != nil) == isPrimary, "lease \(id) must have a deadline exactly on the primary")
         }
         for (key, attachment) in attachments where leases[attachment.lease]?.keys.contains(key) != true {
-            invariant(lease(of: key) == .none, "key \(key) hangs on a lease that is gone")
+            invariant(lease(of: key) == .none, "key \(key) is attached to a lease that does not exist")
         }
         let isTimed = !(expiries.isEmpty && checkpoints.isEmpty && offered.isEmpty && cancellations.isEmpty)
         invariant(isPrimary || !isTimed, "a lessor that is not primary has timed entries")
@@ -198,10 +198,10 @@ extension LessorState {
         for (id, lease) in leases where isPrimary {
             invariant(entries[id, default: 0] == (lease.isOffered ? 0 : 1), "lease \(id) has no entry, or two")
             let offers = offered.count { $0.id == id }
-            invariant(offers == (lease.isOffered ? 1 : 0), "lease \(id) is not among the offered")
+            invariant(offers == (lease.isOffered ? 1 : 0), "lease \(id) disagrees with the list of offered revocations")
         }
         invariant(offered.count <= configuration.revokesPendingMax, "too many revocations are pending")
-        invariant(expiries.count <= 2 * leases.count + 1024, "the expiry heap holds on to the past")
+        invariant(expiries.count <= 2 * leases.count + 1024, "the expiry heap has too many stale entries")
         let pending = cancellations.unordered.filter { isCurrent($0) && leases[$0.id]!.cancellationTime == $0.time }
         invariant(pending.count == leases.values.count { $0.cancellationTime != nil }, "a cancellation is lost")
     }

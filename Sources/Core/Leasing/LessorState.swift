@@ -72,7 +72,9 @@ struct LessorState {
     var totals = LessorCounters()
 
     init(configuration: LessorConfiguration) {
-        invariant(configuration.revokesPendingMax > 0 && configuration.revokesPerSecondMax > 0, "revocation is off")
+        invariant(
+            configuration.revokesPendingMax > 0 && configuration.revokesPerSecondMax > 0,
+            "the limits of revocations must be positive")
         self.configuration = configuration
     }
 

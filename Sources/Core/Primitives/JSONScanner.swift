@@ -33,10 +33,10 @@ package struct JSONScanner: Sendable {
     ) throws(JSONError) {
         try list("{", "}") { (json) throws(JSONError) in
             guard json.peek() == UInt8(ascii: "\"") else {
-                throw json.failure("a member begins with its name in quotes")
+                throw json.failure("expected a field name in quotes")
             }
             let name = try json.string()
-            guard json.takes(":") else { throw json.failure("a colon belongs after the name \"\(name)\"") }
+            guard json.takes(":") else { throw json.failure("expected a colon after the name \"\(name)\"") }
             try member(&json, name)
         }
     }
@@ -57,7 +57,7 @@ package struct JSONScanner: Sendable {
         while true {
             try item(&self)
             if takes(close) { return }
-            guard takes(",") else { throw failure("a comma or \(close) belongs here") }
+            guard takes(",") else { throw failure("expected a comma or \(close)") }
         }
     }
 
@@ -70,18 +70,18 @@ package struct JSONScanner: Sendable {
                 bytes[position] != UInt8(ascii: "\\")
             { position += 1 }
             text += bytes[start..<position]
-            guard position < bytes.count else { throw failure("a text has no end") }
-            guard bytes[position] >= 0x20 else { throw failure("a control character in a text") }
+            guard position < bytes.count else { throw failure("a string has no closing quote") }
+            guard bytes[position] >= 0x20 else { throw failure("a string contains a control character") }
             position += 1
             if bytes[position - 1] == UInt8(ascii: "\"") { break }
             try escape(to: &text)
         }
-        guard let string = String(validating: text, as: UTF8.self) else { throw failure("text that is not UTF-8") }
+        guard let string = String(validating: text, as: UTF8.self) else { throw failure("a string is not valid UTF-8") }
         return string
     }
 
     private mutating func escape(to text: inout [UInt8]) throws(JSONError) {
-        guard position < bytes.count else { throw failure("a text has no end") }
+        guard position < bytes.count else { throw failure("a string has no closing quote") }
         let byte = bytes[position]
         position += 1
         switch byte {
@@ -92,7 +92,7 @@ package struct JSONScanner: Sendable {
         case UInt8(ascii: "f"): text.append(0x0c)
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(byte)
         case UInt8(ascii: "u"): text += try escapedScalar().utf8
-        default: throw failure("an escape that JSON does not have")
+        default: throw failure("invalid escape sequence")
         }
     }
 
@@ -132,7 +132,7 @@ package struct JSONScanner: Sendable {
             Double(text)?.isFinite == true
         else {
             position = start
-            throw failure("no value begins so")
+            throw failure("expected a value")
         }
         return text
     }

@@ -36,7 +36,8 @@ package final class SnapshotWriter {
         reader: any BackendReader, clusterID: UInt64, memberID: MemberID, options: SnapshotOptions = SnapshotOptions()
     ) throws(SnapshotError) {
         invariant(
-            options.frameBytes > 0 && options.frameBytes <= SnapshotFormat.contentBytesMax, "a frame of no size")
+            options.frameBytes > 0 && options.frameBytes <= SnapshotFormat.contentBytesMax,
+            "the frame size is out of range")
         self.reader = reader
         self.options = options
         compressor = options.compressionLevel > 0 ? Compressor(level: options.compressionLevel) : nil

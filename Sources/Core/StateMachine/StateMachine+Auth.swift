@@ -13,14 +13,14 @@ extension StateMachine {
         if let value = store.meta(MetaKeys.authEnabled) { records.append(.isEnabled(value.array == [1])) }
         if let value = store.meta(MetaKeys.authRevision) {
             guard let revision = MetaKeys.parseBigEndian(value) else {
-                throw .unreadable(key: MetaKeys.authRevision, detail: "no revision")
+                throw .unreadable(key: MetaKeys.authRevision, detail: "its value is not a revision")
             }
             records.append(.revision(revision))
         }
         for prefix in [MetaKeys.authUserPrefix, MetaKeys.authRolePrefix] {
             for (key, value) in store.metaEntries(prefix: prefix) {
                 guard let number = MetaKeys.parseNumber(key, after: prefix) else {
-                    throw .unreadable(key: key, detail: "no number")
+                    throw .unreadable(key: key, detail: "its key contains no number")
                 }
                 do throws(WireError) {
                     records.append(

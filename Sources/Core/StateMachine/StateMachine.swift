@@ -182,7 +182,9 @@ package final class StateMachine: Sendable {
         }
         var removed: [MemberID] = []
         for (key, _) in store.metaEntries(prefix: MetaKeys.removedPrefix) {
-            guard let id = MetaKeys.parseRemoved(key) else { throw .unreadable(key: key, detail: "no identity") }
+            guard let id = MetaKeys.parseRemoved(key) else {
+                throw .unreadable(key: key, detail: "its key contains no member ID")
+            }
             removed.append(id)
         }
         return MemberTable(members: members, removed: removed)
@@ -200,7 +202,8 @@ package final class StateMachine: Sendable {
     /// - Parameter now: Monotonic time in nanoseconds, for lease deadlines. Only the leader uses it.
     /// - Throws: An error after which the store cannot be trusted. The process must stop.
     package func apply(index: LogIndex, term: Term, payload: Bytes, now: UInt64) throws(StoreError) -> Applied {
-        invariant(index.rawValue == store.appliedIndex.rawValue + 1, "entry \(index) after \(store.appliedIndex)")
+        invariant(
+            index.rawValue == store.appliedIndex.rawValue + 1, "entry \(index) does not follow \(store.appliedIndex)")
         self.term = term
         let result = try apply(payload, now: now)
         if awaitsFirstRequest, result.requestID != 0 {

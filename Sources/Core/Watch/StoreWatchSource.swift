@@ -18,7 +18,7 @@ package final class StoreWatchSource: WatchSource {
     package init(
         store: Store, reader: StoreReader, later: Later? = nil, identity: @escaping () -> WatchIdentity
     ) {
-        invariant(later != nil || reader.scope == .disk, "nobody reads the disk for a hub")
+        invariant(later != nil || reader.scope == .disk, "a watch hub has no disk reader")
         self.later = later
         self.store = store
         self.reader = reader

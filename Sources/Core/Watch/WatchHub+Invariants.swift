@@ -7,7 +7,7 @@ extension WatchHub {
     package func checkInvariants() {
         invariant(position <= target, "revisions are distributed that the store has not published")
         invariant(isTurnScheduled || position == target, "revisions wait without a turn")
-        invariant(touchedGroups.isEmpty && leftBehind.isEmpty, "a distribution has not ended")
+        invariant(touchedGroups.isEmpty && leftBehind.isEmpty, "a distribution has not finished")
         let watchers = streams.flatMap(\.watchers)
         let behind = watchers.filter { $0.state != .synced }
         invariant(totals.streams == streams.count && totals.watchers == watchers.count, "the totals are wrong")
@@ -15,8 +15,10 @@ extension WatchHub {
         invariant(laggingNextSum == behind.reduce(0) { $0 + $1.next }, "the sum of needed revisions is wrong")
         invariant(laggingWantsPreviousCount == behind.count(where: \.wantsPrevious), "previous values are miscounted")
         for (index, stream) in streams.enumerated() {
-            invariant(stream.index == index, "a stream is not at its place")
-            invariant(stream.laggingCount == stream.watchers.count { $0.state != .synced }, "a stream miscounts")
+            invariant(stream.index == index, "a stream has the wrong position in its hub")
+            invariant(
+                stream.laggingCount == stream.watchers.count { $0.state != .synced },
+                "a stream miscounts its lagging watchers")
             invariant(
                 stream.isAwaitingProgress == progressWaiters.contains { $0 === stream }, "a progress request is lost")
         }

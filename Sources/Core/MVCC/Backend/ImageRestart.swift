@@ -11,7 +11,7 @@ package struct ImageRestart: Equatable, Sendable {
     package var compactRevision: Int64
 
     package init(appliedIndex: LogIndex, appliedTerm: Term, currentRevision: Int64, compactRevision: Int64) {
-        invariant(compactRevision <= currentRevision, "an image compacted past its revision")
+        invariant(compactRevision <= currentRevision, "an image is compacted past its current revision")
         self.appliedIndex = appliedIndex
         self.appliedTerm = appliedTerm
         self.currentRevision = currentRevision

@@ -48,7 +48,7 @@ package struct ImageRecord: Sendable {
 
     /// Makes a record of `count` bytes of `frame`, from `start` on.
     package init(revision: Revision, isTombstone: Bool, frame: Bytes, start: Int, count: Int) {
-        invariant(start >= 0 && count >= 0 && start <= frame.count - count, "a record outside of its frame")
+        invariant(start >= 0 && count >= 0 && start <= frame.count - count, "a record lies outside of its frame")
         self.revision = revision
         self.isTombstone = isTombstone
         self.frame = frame

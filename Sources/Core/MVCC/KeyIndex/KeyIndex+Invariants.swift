@@ -6,13 +6,13 @@ extension KeyIndex {
         var walk = IndexWalk()
         let sums = walk.check(root, from: nil, to: nil, isRoot: true)
         invariant(walk.previousLeaf?.pointee.next == nil, "the last leaf has a next one")
-        invariant(sums.liveKeys == totals.liveKeys, "live keys of the tree")
-        invariant(sums.liveRowBytes == totals.liveRowBytes, "live bytes of the tree")
-        invariant(sums.superseded == totals.superseded, "superseded versions of the tree")
-        invariant(sums.newest <= totals.newest, "newest revision of the tree")
-        invariant(walk.entries == entryCount, "entries of the tree")
-        invariant(walk.versions == versionCount, "versions of the tree")
-        invariant(walk.recordBytes == recordBytes, "record bytes of the tree")
+        invariant(sums.liveKeys == totals.liveKeys, "the index miscounts its live keys")
+        invariant(sums.liveRowBytes == totals.liveRowBytes, "the index miscounts its live bytes")
+        invariant(sums.superseded == totals.superseded, "the index miscounts its superseded versions")
+        invariant(sums.newest <= totals.newest, "the newest revision of the index is too low")
+        invariant(walk.entries == entryCount, "the index miscounts its entries")
+        invariant(walk.versions == versionCount, "the index miscounts its versions")
+        invariant(walk.recordBytes == recordBytes, "the index miscounts its record bytes")
     }
 }
 
@@ -25,23 +25,23 @@ private struct IndexWalk {
     mutating func check(
         _ node: IndexNodePointer, from: UnsafeRawBufferPointer?, to: UnsafeRawBufferPointer?, isRoot: Bool
     ) -> IndexTotals {
-        invariant(node.count <= IndexNode.capacity && (isRoot || node.count > 0), "a node's count")
+        invariant(node.count <= IndexNode.capacity && (isRoot || node.count > 0), "a node is empty or too full")
         checkKeys(node, from: from, to: to)
         if node.isLeaf { return checkLeaf(node) }
-        invariant(!isRoot || node.count > 1, "a root with one child")
-        invariant(node.separators[0].base == nil, "a first separator")
+        invariant(!isRoot || node.count > 1, "the root has only one child")
+        invariant(node.separators[0].base == nil, "the first child of a node has a separator")
         var sums = IndexTotals()
         for index in 0..<node.count {
             let child = node.children[index]
-            invariant(child.pointee.level == node.pointee.level - 1, "a child's level")
+            invariant(child.pointee.level == node.pointee.level - 1, "a child is not one level below its parent")
             let lower = index == 0 ? from : node.key(index)
             let upper = index + 1 == node.count ? to : node.key(index + 1)
             let found = check(child, from: lower, to: upper, isRoot: false)
             let noted = node.totals[index]
-            invariant(found.newest <= noted.newest, "a child's newest revision")
+            invariant(found.newest <= noted.newest, "a child is newer than its parent's totals say")
             invariant(
                 found.liveKeys == noted.liveKeys && found.liveRowBytes == noted.liveRowBytes
-                    && found.superseded == noted.superseded, "a child's sums")
+                    && found.superseded == noted.superseded, "a parent has wrong totals for a child")
             sums += noted
         }
         return sums
@@ -59,13 +59,13 @@ private struct IndexWalk {
             invariant(key.count >= prefix, "a key shorter than its node's prefix")
             invariant(
                 commonPrefix(key, known, atMost: prefix) == prefix, "a key without its node's prefix")
-            invariant(node.heads[index] == keyHead(key, from: prefix), "a head")
+            invariant(node.heads[index] == keyHead(key, from: prefix), "a head does not match its key")
         }
     }
 
     private mutating func checkLeaf(_ leaf: IndexNodePointer) -> IndexTotals {
-        invariant(leaf.pointee.previous == previousLeaf, "a leaf's previous link")
-        if let previousLeaf { invariant(previousLeaf.pointee.next == leaf, "a leaf's next link") }
+        invariant(leaf.pointee.previous == previousLeaf, "the link to the previous leaf is wrong")
+        if let previousLeaf { invariant(previousLeaf.pointee.next == leaf, "the link to the next leaf is wrong") }
         previousLeaf = leaf
         for index in 0..<leaf.count {
             let entry = leaf.entries[index]

@@ -7,7 +7,7 @@ extension KeyIndex {
         while path.leaf.count == IndexNode.capacity {
             if !shareWithNeighbour(path) { splitOne(path) }
             let entry = locate(key, &path)
-            invariant(entry == nil, "a split brought a key into being")
+            invariant(entry == nil, "a new key exists before its insertion")
         }
         let leaf = path.leaf
         let index = path.leafIndex

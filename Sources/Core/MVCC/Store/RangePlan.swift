@@ -70,7 +70,8 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
     package mutating func writeSlice(into buffer: UnsafeMutableRawBufferPointer) throws(StoreError) {
         reader.threadOwner.check("a range plan")
         invariant(
-            state.pointee.isPrepared && buffer.count == state.pointee.sliceBytes, "a slice into \(buffer.count) bytes")
+            state.pointee.isPrepared && buffer.count == state.pointee.sliceBytes,
+            "no slice of \(buffer.count) bytes is prepared")
         try reader.writeSlice(&state.pointee, into: buffer)
     }
 
@@ -83,7 +84,7 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
             try writeSlice(into: UnsafeMutableRawBufferPointer(rebasing: rest[..<count]))
             rest = UnsafeMutableRawBufferPointer(rebasing: rest[count...])
         }
-        invariant(rest.count == 0, "a range answer is \(rest.count) bytes shorter than planned")
+        invariant(rest.count == 0, "a range response is \(rest.count) bytes shorter than planned")
     }
 
     private static let stepBytes = 256 << 10

@@ -173,7 +173,7 @@ extension Store {
     /// - Parameter isRoutine: True for frequent changes, which wait for the next commit. Others ask for one.
     package func setMeta(_ key: Bytes, _ value: Bytes?, isRoutine: Bool = false) {
         applyOwner.check("the store's write side")
-        invariant(!Self.isOwnMeta(key), "meta entry \(key) is the store's own")
+        invariant(!Self.isOwnMeta(key), "meta entry \(key) is reserved for the store")
         let growth = Self.metaCost(key, value) - Self.metaCost(key, applier.pointee.meta[key])
         applier.pointee.meta[key] = value
         let change = MetaChange(key: key, value: value)

@@ -107,7 +107,7 @@ private struct Recovery: ~Copyable {
         guard let format = own[MetaKey.format] else {
             let records = try reader.recordCount()
             guard own.isEmpty, meta.isEmpty, records == 0 else {
-                throw .corrupted(revision: nil, detail: "the file names no format, yet it holds data")
+                throw .corrupted(revision: nil, detail: "the file contains data, but no format version")
             }
             let format = MetaChange(key: MetaKey.format, value: Bytes([MetaKey.formatVersion]))
             state.pendingMeta.append(format)

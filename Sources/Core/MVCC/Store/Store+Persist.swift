@@ -9,7 +9,7 @@ extension Store {
     /// `persisted`, before it takes another batch. Backend thread.
     package func nextBatch(maxBytes: Int) -> PersistBatch? {
         backendOwner.check("the store's persisting side")
-        invariant(!isBatchOut.load(ordering: .relaxed), "a batch is out already")
+        invariant(!isBatchOut.load(ordering: .relaxed), "the previous batch is not persisted yet")
         var batch = PersistBatch()
         let mark = takeMarkAndMeta(&batch, maxBytes: maxBytes)
         takeSweepItems(&batch)
@@ -94,7 +94,7 @@ extension Store {
     /// Publishes that `batch` is durable, and trims the tail to its budget. Backend thread.
     package func persisted(_ batch: PersistBatch) {
         backendOwner.check("the store's persisting side")
-        invariant(isBatchOut.load(ordering: .relaxed), "no batch is out")
+        invariant(isBatchOut.load(ordering: .relaxed), "a batch is persisted that was never taken")
         isBatchOut.store(false, ordering: .relaxed)
         measureBackend()
         guard batch.endsEntry else { return }

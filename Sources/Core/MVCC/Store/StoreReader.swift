@@ -89,7 +89,8 @@ package final class StoreReader: @unchecked Sendable {
         let bytes = try stored(row.revision).bytes
         guard bytes.count == Int(row.recordBytes) else {
             throw .corrupted(
-                revision: row.revision, detail: "its length is not the one indexed", file: store.backend.path)
+                revision: row.revision, detail: "its length differs from the length in the index",
+                file: store.backend.path)
         }
         return bytes
     }

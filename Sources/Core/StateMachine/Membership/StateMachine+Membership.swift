@@ -13,7 +13,8 @@ extension StateMachine {
     package func applyChange(
         index: LogIndex, term: Term, kind: EntryKind, payload: Bytes, now: UInt64
     ) throws(StoreError) -> (applied: Applied, change: ConfigurationChange?) {
-        invariant(index.rawValue == store.appliedIndex.rawValue + 1, "entry \(index) after \(store.appliedIndex)")
+        invariant(
+            index.rawValue == store.appliedIndex.rawValue + 1, "entry \(index) does not follow \(store.appliedIndex)")
         invariant(kind.changesConfiguration, "entry \(index) changes no configuration")
         self.term = term
         defer { close(index: index, term: term) }
