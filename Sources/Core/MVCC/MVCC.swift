@@ -5,6 +5,12 @@
 // stored record is the protobuf `mvccpb.KeyValue` in etcd's canonical encoding. The record of a tombstone is
 // `KeyValue{key}`.
 //
+// Terms.
+// - A *record* is one stored version of a key. A *row* is a record as it appears in a range response.
+// - An *image* is a consistent view of the backend at one commit: a read transaction of LMDB.
+// - A *meta entry* is state other than keys, such as a lease or the applied index. It has no history.
+// - The *sweep* removes the versions that a compaction has made unreachable. A *pin* protects a revision from it.
+//
 // Owner threads. The apply thread changes the store. The backend thread persists batches. Any thread can read, through
 // its own `StoreReader` and the `RangePlan`s that it makes. One lock protects the index, the tail and the counters. It
 // is held for short times only.

@@ -7,22 +7,28 @@ import MartletWire
 /// throws `.poisoned`, and nothing is retried. The exception is a full disk (`.noSpace`): the same commit may be
 /// repeated.
 ///
-/// The store uses `any Backend`. A call through the witness table costs 2 ns, the read behind it some hundreds, and a
-/// generic store would make every type above it generic.
+/// The store uses `any Backend`, because a generic store would make every type above it generic. A call through the
+/// witness table costs 2 ns, and the read that it makes costs some hundred ns.
 package protocol Backend: AnyObject, Sendable {
     /// Makes a reader. Each reader is used by one thread at a time.
     func makeReader() throws(StoreError) -> any BackendReader
+
     /// Makes a batch durable. Backend thread.
     func commit(_ batch: PersistBatch) throws(StoreError)
+
     /// Returns disk space of free pages to the file system. One call does one slice of the pass, which takes some
     /// milliseconds and does not block readers. Throws the errors of `commit`. Backend thread.
     func releaseSpace(_ pass: inout SpaceRelease) throws(StoreError)
+
     /// The size of the file and how much of it is in use. Any thread.
     var sizes: BackendSizes { get }
+
     /// The state of the catalog, which commits maintain.
     var catalog: Catalog { get }
+
     /// The path of the data, for messages.
     var path: String { get }
+
     /// Refuses further commits and images. The file is closed when the backend and all its readers have been released.
     func close()
 }
@@ -80,25 +86,34 @@ package struct StoredRecord {
 }
 
 /// Reads consistent images of a backend: one image from each `begin()` to `end()`. An open image keeps old pages of the
-/// file from being reused, so close it soon. Each slice of a long answer opens a new image.
+/// file from being reused, so close it soon. Each slice of a long response opens a new image.
 package protocol BackendReader: AnyObject {
     /// Opens an image of the newest commit. No other image of the reader may be open.
     func begin() throws(StoreError)
+
     /// Closes the image, if one is open. Everything borrowed from it becomes invalid.
     func end()
+
     /// Reads the record of exactly this revision; nil if there is none. Like all reads of records, throws `.corrupted`
     /// for a wrong checksum.
     func record(at revision: Revision) throws(StoreError) -> StoredRecord?
+
     /// Reads the first record whose revision is at least `revision`; nil if there is none.
     func seek(_ revision: Revision) throws(StoreError) -> StoredRecord?
+
     /// Reads the record after the one that `seek` or `next` returned last; nil at the end.
     func next() throws(StoreError) -> StoredRecord?
+
     /// The number of records. The backend knows it without counting.
     func recordCount() throws(StoreError) -> Int
+
     /// Passes the catalog's blocks whose keys are at least `revision` to `body`, in order, until it returns false. Their
     /// bytes are valid until `end()`.
     func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) throws(StoreError)
+
+    /// Reads one entry of the meta table; nil if there is none.
     func meta(_ key: Bytes) throws(StoreError) -> Bytes?
+
     /// All entries of the meta table, in key order.
     func allMeta() throws(StoreError) -> [(key: Bytes, value: Bytes)]
 }
@@ -151,8 +166,8 @@ package struct PersistMark: Equatable, Sendable {
     package var compactRevision: Int64 = -1
     /// The rolling hash (`Store.stateHash`) after the entry.
     var stateHash: UInt32 = 0
-    /// Totals since the store was opened: the number of meta changes, the bytes added to the tail, and the deleted ones
-    /// among these. The difference between two marks gives the amounts between them.
+    /// Totals since the store was opened: the number of meta changes, the bytes added to the tail, and the part of
+    /// those bytes that deletions added. The difference between two marks gives the amounts between them.
     var metaChanges = 0
     var tailBytes = 0
     var deletedBytes = 0

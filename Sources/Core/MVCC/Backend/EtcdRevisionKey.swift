@@ -7,6 +7,7 @@ package enum EtcdRevisionKey {
     package static func with<R>(
         _ revision: Revision, isTombstone: Bool = false, _ body: (UnsafeRawBufferPointer) -> R
     ) -> R {
+        // The tuple provides the key's bytes on the stack.
         var space = (UInt64(0), UInt64(0), UInt32(0))
         return withUnsafeMutableBytes(of: &space) { buffer in
             buffer.storeBytes(of: revision.main.bigEndian, as: Int64.self)

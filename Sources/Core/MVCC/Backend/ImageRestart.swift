@@ -32,6 +32,7 @@ package struct ImageRestart: Equatable, Sendable {
             MetaChange(key: MetaKey.revision, value: MetaKey.encode(UInt64(bitPattern: currentRevision))),
             MetaChange(key: MetaKey.compact, value: MetaKey.encode(UInt64(bitPattern: compactRevision))),
         ]
+
         meta.removeAll { entry in changes.contains { $0.key == entry.key } }
         meta += changes
     }

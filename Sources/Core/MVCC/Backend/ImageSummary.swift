@@ -16,12 +16,18 @@ extension BackendReader {
     package func summary() throws(StoreError) -> ImageSummary {
         var summary = ImageSummary()
         summary.recordCount = try recordCount()
+
         if let applied = try numbers(MetaKey.applied, 2) {
             summary.appliedIndex = LogIndex(applied[0])
             summary.appliedTerm = Term(applied[1])
         }
-        if let revision = try numbers(MetaKey.revision, 1) { summary.currentRevision = Int64(bitPattern: revision[0]) }
-        if let compact = try numbers(MetaKey.compact, 1) { summary.compactRevision = Int64(bitPattern: compact[0]) }
+
+        if let revision = try numbers(MetaKey.revision, 1) {
+            summary.currentRevision = Int64(bitPattern: revision[0])
+        }
+        if let compact = try numbers(MetaKey.compact, 1) {
+            summary.compactRevision = Int64(bitPattern: compact[0])
+        }
         return summary
     }
 

@@ -32,6 +32,7 @@ package enum MetaKey {
         guard value.count == count * 8 else {
             throw .corrupted(revision: nil, detail: "meta entry \(key) has \(value.count) bytes")
         }
+
         return value.withUnsafeBytes { bytes in
             (0..<count).map { UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: $0 * 8, as: UInt64.self)) }
         }

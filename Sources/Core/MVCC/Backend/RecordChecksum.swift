@@ -26,7 +26,7 @@ package enum RecordChecksum {
     package static func of(
         _ revision: Revision, isTombstone: Bool, _ record: UnsafeRawBufferPointer
     ) -> UInt32 {
-        // The revision and the flags, in 16 bytes on the stack.
+        // The tuple provides 16 bytes on the stack, for the revision and the flags.
         var head = (UInt64(0), UInt64(0))
         return withUnsafeMutableBytes(of: &head) { buffer in
             RevisionKey.write(revision, to: buffer.baseAddress.unsafelyUnwrapped)
@@ -42,6 +42,8 @@ package enum RecordChecksum {
         let (groupMax, lookAhead) = (64, 32)
         let sums = UnsafeMutablePointer<UInt32>.allocate(capacity: groupMax)
         defer { sums.deallocate() }
+
+        // All tombstones begin with the same main revision, so that part of their checksums is computed once.
         let afterMain = withUnsafeBytes(of: first.main.bigEndian) { CRC32C.checksum($0) }
         var hash = hash
         for start in stride(from: 0, to: keys.count, by: groupMax) {
@@ -51,6 +53,7 @@ package enum RecordChecksum {
                 let sum = ofTombstone(keys[index].bytes, sub: first.sub + UInt32(index), afterMain: afterMain)
                 sums[index - start] = sum.littleEndian
             }
+
             hash = CRC32C.checksum(UnsafeRawBufferPointer(start: sums, count: 4 * group.count), continuing: hash)
         }
         return hash
@@ -59,7 +62,8 @@ package enum RecordChecksum {
     /// The result of `of` for a tombstone, continued from the checksum of its main revision.
     @inline(__always)
     private static func ofTombstone(_ key: UnsafeRawBufferPointer, sub: UInt32, afterMain: UInt32) -> UInt32 {
-        // The sub revision, the flags, and the tag and length of `KeyValue.key`, in 16 bytes on the stack.
+        // The tuple provides 16 bytes on the stack, for the sub revision, the flags, and the tag and length of
+        // `KeyValue.key`.
         var head = (UInt64(0), UInt64(0))
         return withUnsafeMutableBytes(of: &head) { buffer in
             let start = buffer.baseAddress.unsafelyUnwrapped
@@ -68,6 +72,7 @@ package enum RecordChecksum {
             writer.number(Int64(tombstoneFlag))
             writer.number(0x0a)
             writer.number(Int64(key.count))
+
             let bytes = UnsafeRawBufferPointer(start: start, count: writer.position - start)
             return CRC32C.checksum(head: bytes, key, continuing: afterMain)
         }

@@ -2,8 +2,9 @@
 /// (`Backend.releaseSpace`), and the store can be written between them. The file keeps its length and its data, and
 /// gets holes. A free page takes disk space again when it is reused.
 package struct SpaceRelease: Sendable {
-    /// The error of the file system that ended a pass.
+    /// The error of the file system that stopped a pass.
     package struct Failure: Sendable {
+        /// The description of the error, for messages.
         package var words: String
         /// True if the file system does not support holes in files.
         package var isUnsupported: Bool
@@ -29,11 +30,11 @@ package struct SpaceRelease: Sendable {
     /// The approximate number of pages taken from the list of free pages at once: 16 GiB. Reading them takes 10 ms.
     package static let collectedPagesMax = 4 << 20
 
-    /// True if the pass has ended.
+    /// True if the pass has nothing more to do.
     package var isFinished = false
     /// The number of bytes returned so far.
     package var releasedBytes = 0
-    /// The error that ended the pass early. Space that was returned before stays free.
+    /// The error that stopped the pass early. Space that was returned before stays free.
     package var failure: Failure?
 
     package let sliceBytesMax: Int
@@ -71,6 +72,7 @@ package struct PageSet: Sendable {
     package mutating func insert(_ page: Int) -> Bool {
         let bit: UInt64 = 1 << UInt64(page & 63)
         guard words[page >> 6] & bit == 0 else { return false }
+
         words[page >> 6] |= bit
         count += 1
         return true
@@ -86,12 +88,14 @@ package struct PageSet: Sendable {
         var index = page >> 6
         // Ignore the bits below `page`.
         var mask = UInt64.max << UInt64(page & 63)
+
         while index < words.count {
             let found = (isMember ? words[index] : ~words[index]) & mask
             if found != 0 {
                 let place = index << 6 + found.trailingZeroBitCount
                 return place < limit ? place : nil
             }
+
             mask = .max
             index += 1
         }

@@ -53,6 +53,7 @@ package final class Catalog: Sendable {
     package func update(for batch: PersistBatch, in tables: inout some CatalogTransaction) throws(StoreError) -> Bool {
         let isRight = isWrong.load(ordering: .relaxed) ? false : try remove(batch.deletions, &tables)
         if !isRight { try tables.removeAllBlocks() }
+
         return try extend(for: batch, &tables)
     }
 
@@ -68,12 +69,14 @@ package final class Catalog: Sendable {
                     builder.append(entry)
                 }
             }
+
             guard isSound, next == revisions.count || revisions[next] > block.last else { return false }
             try tables.setBlock(block.last, builder.finish(last: block.last))
         }
         return true
     }
 
+    /// Lists unlisted records, within the limits of one commit. Returns true if a limit stopped it.
     private func extend(for batch: PersistBatch, _ tables: inout some CatalogTransaction) throws(StoreError) -> Bool {
         let firstNew =
             batch.revisions.first.map { Revision(main: $0.main) } ?? batch.imageRecords.first?.revision ?? .end
@@ -82,12 +85,14 @@ package final class Catalog: Sendable {
         var builder = CatalogBlockBuilder()
         var blocks: [(last: Revision, bytes: Bytes?)] = []
         var hasMore = false
+
         try tables.scanRecords(from: last.successor) { record in
             let isOld = record.revision < firstNew
             hasMore = writesLeft <= 0 || isOld && readsLeft <= 0
             // The catalog ends before a damaged record. The background check or the next start reports the record.
             guard !hasMore, !isOld || record.isSound, let entry = try? CatalogEntry(record) else { return false }
             if isOld { readsLeft -= record.bytes.count + 256 }
+
             if !builder.hasRoom(for: entry) {
                 writesLeft -= builder.count
                 blocks.append((last, builder.finish(last: last)))
@@ -96,8 +101,13 @@ package final class Catalog: Sendable {
             last = record.revision
             return true
         }
-        if !builder.isEmpty { blocks.append((last, builder.finish(last: last))) }
-        for block in blocks { try tables.setBlock(block.last, block.bytes) }
+
+        if !builder.isEmpty {
+            blocks.append((last, builder.finish(last: last)))
+        }
+        for block in blocks {
+            try tables.setBlock(block.last, block.bytes)
+        }
         return hasMore
     }
 }

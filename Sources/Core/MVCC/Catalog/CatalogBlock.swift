@@ -18,13 +18,16 @@ struct CatalogEntry {
         let view = try KeyValueView.decode(stored.bytes, at: tombstone)
         if view.key.count == 0 { throw .corrupted(revision: at, detail: "no key") }
         key = view.key
+
         if stored.isTombstone {
             (version, lease) = (tombstone, .none)
             return
         }
+
         guard view.modRevision == at.main, view.version > 0, view.createRevision > 0 else {
             throw .corrupted(revision: at, detail: "the record says revision \(view.modRevision)")
         }
+
         lease = LeaseID(view.lease)
         version = KeyVersion(
             main: at.main, sub: at.sub, createRevision: view.createRevision, version: view.version,
@@ -37,6 +40,7 @@ struct CatalogEntry {
         let (main, sub, recordBytes, number) = (reader.number(), reader.number(), reader.number(), reader.number())
         let created = number == 0 ? 0 : main &- reader.number()
         lease = number == 0 ? .none : LeaseID(reader.number())
+
         version = KeyVersion(
             main: main, sub: UInt32(sub), createRevision: created, version: number, hasLease: lease != .none,
             recordBytes: Int(recordBytes))
@@ -51,6 +55,7 @@ struct CatalogEntry {
         writer.number(Int64(version.sub))
         writer.number(Int64(version.recordBytes))
         writer.number(version.version)
+
         if version.isTombstone { return }
         writer.number(version.main &- version.createRevision)
         writer.number(lease.rawValue)
@@ -86,6 +91,7 @@ package struct CatalogBlock {
         guard let base = bytes.baseAddress, bytes.count > Self.headBytes,
             UInt32(littleEndian: base.loadUnaligned(as: UInt32.self)) == checksum
         else { return false }
+
         var reader = FieldReader(position: base + Self.headBytes)
         while reader.position < base + bytes.count {
             let start = reader.position
@@ -113,7 +119,10 @@ struct CatalogBlockBuilder {
 
     @inline(__always)
     mutating func append(_ entry: CatalogEntry) {
-        if count + entry.byteCountMax > buffer.count { buffer += repeatElement(0, count: entry.byteCountMax) }
+        if count + entry.byteCountMax > buffer.count {
+            buffer += repeatElement(0, count: entry.byteCountMax)
+        }
+
         count = buffer.withUnsafeMutableBytes { [count] bytes in
             var writer = FieldWriter(position: bytes.baseAddress.unsafelyUnwrapped + count)
             entry.write(to: &writer)
@@ -125,6 +134,7 @@ struct CatalogBlockBuilder {
     mutating func finish(last: Revision) -> Bytes? {
         if isEmpty { return nil }
         defer { count = CatalogBlock.headBytes }
+
         return buffer.withUnsafeMutableBytes { [count] bytes in
             let block = CatalogBlock(last: last, bytes: UnsafeRawBufferPointer(rebasing: bytes[..<count]))
             bytes.storeBytes(of: block.checksum.littleEndian, as: UInt32.self)

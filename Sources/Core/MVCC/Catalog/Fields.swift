@@ -12,6 +12,7 @@ struct FieldWriter {
             position += 1
             rest >>= 7
         }
+
         position.storeBytes(of: UInt8(truncatingIfNeeded: rest), as: UInt8.self)
         position += 1
     }

@@ -1,7 +1,7 @@
 package import MartletPrimitives
 import MartletWire
 
-/// What the catalog says of a record: everything but its value. A salvage learns from it which records are lost.
+/// A catalog entry that owns its key. A salvage uses these entries to find out which records are lost.
 package struct ListedRecord: Sendable {
     package let key: Bytes
     package let version: KeyVersion
@@ -43,9 +43,11 @@ extension ImageSummary {
         func numbers(_ key: Bytes, _ count: Int) -> [UInt64]? {
             meta[key].flatMap { try? MetaKey.decode($0, count, of: key) }
         }
+
         guard let applied = numbers(MetaKey.applied, 2), let revision = numbers(MetaKey.revision, 1),
             let compact = numbers(MetaKey.compact, 1)
         else { return nil }
+
         self.init(
             appliedIndex: LogIndex(applied[0]), appliedTerm: Term(applied[1]),
             currentRevision: Int64(bitPattern: revision[0]), compactRevision: Int64(bitPattern: compact[0]))

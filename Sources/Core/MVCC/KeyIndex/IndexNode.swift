@@ -146,6 +146,8 @@ extension UnsafeMutablePointer<IndexNode> {
         let first = firstKey
         let end = count
         if first >= end { return (end, false) }
+
+        // A key that does not begin with the node's prefix sorts before or after all keys of the node.
         let prefix = Int(pointee.prefixCount)
         if prefix > 0 {
             let common = Swift.min(prefix, key.count)
@@ -155,6 +157,8 @@ extension UnsafeMutablePointer<IndexNode> {
             }
             if key.count < prefix { return (first, false) }
         }
+
+        // Find the first head that is not below the key's head.
         let wanted = keyHead(key, from: prefix)
         let heads = self.heads
         var low = first
@@ -167,6 +171,7 @@ extension UnsafeMutablePointer<IndexNode> {
             length = isBelow ? length - half - 1 : half
         }
         if low == end || heads[low] != wanted { return (low, false) }
+
         if key.count <= prefix + 8, keyCount(low) == key.count { return (low, true) }
         return lowerBoundAmongEqualHeads(key, from: low, prefix: prefix, head: wanted)
     }
@@ -174,6 +179,7 @@ extension UnsafeMutablePointer<IndexNode> {
     private func lowerBoundAmongEqualHeads(
         _ key: UnsafeRawBufferPointer, from start: Int, prefix: Int, head: UInt64
     ) -> (index: Int, isEqual: Bool) {
+        // Find the end of the run of equal heads.
         var low = start
         var high = count
         if start + 1 == high || heads[start + 1] != head {
@@ -182,15 +188,25 @@ extension UnsafeMutablePointer<IndexNode> {
             var upperLow = start + 1
             while upperLow < high {
                 let middle = (upperLow + high) / 2
-                if heads[middle] <= head { upperLow = middle + 1 } else { high = middle }
+                if heads[middle] <= head {
+                    upperLow = middle + 1
+                } else {
+                    high = middle
+                }
             }
         }
+
+        // Within that run, only the bytes after the prefix can decide.
         let rest = UnsafeRawBufferPointer(rebasing: key[prefix...])
         while low < high {
             let middle = (low + high) / 2
             let order = compareBytes(UnsafeRawBufferPointer(rebasing: self.key(middle)[prefix...]), rest)
             if order == 0 { return (middle, true) }
-            if order < 0 { low = middle + 1 } else { high = middle }
+            if order < 0 {
+                low = middle + 1
+            } else {
+                high = middle
+            }
         }
         return (low, false)
     }
@@ -210,6 +226,7 @@ extension UnsafeMutablePointer<IndexNode> {
             setPrefix(key, count: Swift.min(key.count, IndexNode.prefixMax))
             return
         }
+
         let known = UnsafeRawBufferPointer(start: prefix, count: Int(pointee.prefixCount))
         let shared = commonPrefix(key, known, atMost: known.count)
         if shared < known.count {
@@ -227,9 +244,11 @@ extension UnsafeMutablePointer<IndexNode> {
             pointee.prefixCount = 0
             return
         }
+
         let key = self.key(first)
         let shared = commonPrefix(key, self.key(count - 1), atMost: IndexNode.prefixMax)
         if hasHeads, shared == pointee.prefixCount { return }
+
         setPrefix(key, count: shared)
         refreshHeads()
     }
@@ -243,7 +262,9 @@ extension UnsafeMutablePointer<IndexNode> {
         let prefix = Int(pointee.prefixCount)
         let first = firstKey
         if first < count {
-            for index in first..<count { heads[index] = keyHead(key(index), from: prefix) }
+            for index in first..<count {
+                heads[index] = keyHead(key(index), from: prefix)
+            }
         }
     }
 
@@ -269,13 +290,19 @@ extension UnsafeMutablePointer<IndexNode> {
 func keyHead(_ key: UnsafeRawBufferPointer, from offset: Int) -> UInt64 {
     let rest = key.count - offset
     if rest <= 0 { return 0 }
+
     let base = key.baseAddress.unsafelyUnwrapped + offset
     if rest >= 8 { return UInt64(bigEndian: base.loadUnaligned(as: UInt64.self)) }
+
+    // Fewer than eight bytes remain. If the key is long enough, one load gets its last eight bytes, and the final shift
+    // drops those before `offset`.
     var value: UInt64 = 0
     if key.count >= 8 {
         value = UInt64(bigEndian: (base + rest - 8).loadUnaligned(as: UInt64.self))
     } else {
-        for index in 0..<rest { value = value << 8 | UInt64(base.load(fromByteOffset: index, as: UInt8.self)) }
+        for index in 0..<rest {
+            value = value << 8 | UInt64(base.load(fromByteOffset: index, as: UInt8.self))
+        }
     }
     return value &<< (8 * UInt64(8 - rest))
 }
@@ -287,9 +314,12 @@ func commonPrefix(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer, atMo
     while index + 8 <= end {
         let x = a.loadUnaligned(fromByteOffset: index, as: UInt64.self)
         let y = b.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-        if x != y { return index + (UInt64(littleEndian: x) ^ UInt64(littleEndian: y)).trailingZeroBitCount / 8 }
+        if x != y {
+            return index + (UInt64(littleEndian: x) ^ UInt64(littleEndian: y)).trailingZeroBitCount / 8
+        }
         index += 8
     }
+
     while index < end, a[index] == b[index] { index += 1 }
     return index
 }

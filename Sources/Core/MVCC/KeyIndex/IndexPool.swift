@@ -33,7 +33,11 @@ struct IndexPool: ~Copyable {
     }
 
     mutating func deallocate(_ block: UnsafeMutableRawPointer, _ bytes: Int) {
-        if bytes <= Self.smallBytesMax { giveBack(block, bytes) } else { block.deallocate() }
+        if bytes <= Self.smallBytesMax {
+            giveBack(block, bytes)
+        } else {
+            block.deallocate()
+        }
     }
 
     /// Frees a large block when the whole index is freed. Small blocks are freed with their pages.
@@ -60,6 +64,7 @@ struct IndexPool: ~Copyable {
             free[words] = block.load(as: UnsafeMutableRawPointer?.self)
             return block
         }
+
         if unused.count < words * 8 { addPage() }
         let block = unused.baseAddress.unsafelyUnwrapped
         unused = UnsafeMutableRawBufferPointer(start: block + words * 8, count: unused.count - words * 8)

@@ -4,12 +4,13 @@ import MartletWire
 
 /// A key in a leaf, with all its versions. 32 bytes.
 ///
-/// The entry has what a list needs of the newest version. The version's *numbers* (create revision and version number)
-/// share one word. If they do not fit, or if the key has older versions, that word points to an annex instead. The
-/// entry owns the key's bytes and the annex.
+/// The entry itself contains what a range needs of the newest version. That version's *numbers* (create revision and
+/// version number) share one word. If they do not fit, or if the key has older versions, the word points to an *annex*
+/// instead: a separate block of versions. The entry owns the key's bytes and the annex.
 ///
-/// Most deletions allocate nothing. An annex does not store a tombstone that is the newest version. A key without an annex
-/// is *folded* if the sizes allow it: its put takes the fields that the tombstone does not need.
+/// Most deletions allocate nothing, for two reasons. An annex does not store a tombstone that is the newest version.
+/// And a deleted key without an annex is *folded* if the sizes allow it: its put is packed into the fields that the
+/// tombstone does not need.
 struct KeyEntry {
     /// One or more versions. All but the last follow in the same block, oldest first.
     private struct Annex {
@@ -124,10 +125,12 @@ struct KeyEntry {
 
     // MARK: Folding
 
-    // True if a deleted key's older version is packed into the entry. Its fields follow, highest bits first. In `bits`:
-    // its distance from the tombstone (27 bits), its age (23), its version number (10), its lease (1). In
-    // `recordBytes`: its size (22), its sub revision (10).
+    // A folded entry stores its put in these fields, highest bits first:
+    // - In `bits`: the distance from the tombstone (27 bits), the age (23), the version number (10), the lease flag
+    //   (1).
+    // - In `recordBytes`: the size of the record (22 bits), the sub revision (10).
 
+    /// True if the key is deleted, and its only older version is packed into the entry.
     private var isFolded: Bool { isDeleted && bits & Self.annexFlag == 0 && bits >> Self.flagWidth != 0 }
 
     /// Adds a tombstone to a key whose only version is a put. Returns false, and changes nothing, for other keys and if
@@ -135,17 +138,20 @@ struct KeyEntry {
     @inline(__always)
     mutating func fold(under tombstone: KeyVersion) -> Bool {
         guard bits & (Self.annexFlag | Self.tombstoneFlag) == 0 else { return false }
+
         let put = unpacked
         let (distance, age) = (tombstone.main &- put.main, put.main &- put.createRevision)
         guard distance >> 27 == 0, age >> 23 == 0, put.version >> 10 == 0, put.recordBytes >> 22 == 0,
             put.sub >> 10 == 0, tombstone.recordBytes == tombstoneBytes
         else { return false }
+
         let fields: Int64 = distance << 34 | age << 11 | put.version << 1 | (put.hasLease ? 1 : 0)
         bits = UInt(fields) << Self.flagWidth | Self.tombstoneFlag
         (main, sub, recordBytes) = (tombstone.main, tombstone.sub, put.recordBytes << 10 | put.sub)
         return true
     }
 
+    /// The put of a folded entry.
     private var unfolded: KeyVersion {
         let fields = Int64(bits >> Self.flagWidth)
         let (written, age) = (main - fields >> 34, fields >> 11 & 0x7f_ffff)
@@ -160,6 +166,7 @@ struct KeyEntry {
     @inline(__always)
     private mutating func setLatest(_ version: KeyVersion, annex: UnsafeMutablePointer<Annex>?) {
         (main, sub, recordBytes) = (version.main, version.sub, version.recordBytes)
+
         bits = (version.hasLease ? Self.leaseFlag : 0) | (version.isTombstone ? Self.tombstoneFlag : 0)
         guard let annex else { return bits |= Self.packed(version).unsafelyUnwrapped }
         bits |= UInt(bitPattern: annex) | Self.annexFlag
@@ -184,10 +191,19 @@ struct KeyEntry {
     @inline(__always)
     mutating func push(_ version: KeyVersion, _ pool: inout IndexPool) {
         if version.isTombstone, fold(under: version) { return }
+
+        // The versions that only the entry stores move to the annex first, oldest first.
         var block = annex
-        if isFolded { block = Self.append(unfolded, to: nil, &pool) }
-        if block == nil || isDeleted { block = Self.append(latest, to: block, &pool) }
-        if !version.isTombstone { block = Self.append(version, to: block, &pool) }
+        if isFolded {
+            block = Self.append(unfolded, to: nil, &pool)
+        }
+        if block == nil || isDeleted {
+            block = Self.append(latest, to: block, &pool)
+        }
+        if !version.isTombstone {
+            block = Self.append(version, to: block, &pool)
+        }
+
         setLatest(version, annex: block)
     }
 
@@ -196,6 +212,7 @@ struct KeyEntry {
         guard count > 0 else { return }
         let version = latest
         guard let annex else { return setLatest(version, annex: nil) }
+
         if count == historyCount, Self.packed(version) != nil {
             pool.deallocate(annex, Annex.byteCount(annex.pointee.count))
             setLatest(version, annex: nil)
@@ -212,6 +229,7 @@ struct KeyEntry {
             return pool.allocate(Annex.byteCount(0)).initializeMemory(
                 as: Annex.self, to: Annex(last: version, count: 0))
         }
+
         let new = resize(old, to: old.pointee.count + 1, dropping: 0, &pool)
         versions(in: new)[new.pointee.count - 1] = exchange(&new.pointee.last, with: version)
         return new
@@ -224,10 +242,12 @@ struct KeyEntry {
     ) -> UnsafeMutablePointer<Annex> {
         let (oldBytes, newBytes) = (Annex.byteCount(old.pointee.count), Annex.byteCount(count))
         let new = newBytes == oldBytes ? old : pool.allocate(newBytes).initializeMemory(as: Annex.self, to: old.pointee)
+
         if new != old || dropped > 0 {
             versions(in: new).update(from: versions(in: old) + dropped, count: old.pointee.count - dropped)
         }
         if new != old { pool.deallocate(old, oldBytes) }
+
         new.pointee.count = count
         return new
     }
@@ -253,6 +273,7 @@ struct KeyEntry {
         if _fastPath(point.sees(revision)) {
             return isDeleted ? nil : needsNumbers ? latest : latest(createRevision: main, version: 1)
         }
+
         guard let version = newestOfHistory(at: point), !version.isTombstone else { return nil }
         return version
     }

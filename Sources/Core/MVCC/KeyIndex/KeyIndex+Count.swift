@@ -33,15 +33,18 @@ extension KeyIndex {
     /// the edges, and leaves that changed later, are counted entry by entry; at most `leavesMax` of them in one step.
     func count(_ span: KeySpan, at point: ReadPoint, _ tally: inout RangeTally) {
         tally.resume = nil
+
         if span.start.count == 0, span.end == nil, totals.newest <= point.wholeRevision,
             totals.liveKeys <= tally.rowsLeft
         {
             take(totals, &tally)
             return
         }
+
         count(root, from: span.start.count == 0 ? nil : span.start, to: span.end, at: point, &tally)
     }
 
+    /// Counts a whole subtree by its totals.
     private func take(_ sums: IndexTotals, _ tally: inout RangeTally) {
         tally.keys += sums.liveKeys
         if tally.rowsLeft > 0 {
@@ -55,13 +58,16 @@ extension KeyIndex {
         _ tally: inout RangeTally
     ) {
         if node.isLeaf { return countLeaf(node, from: from, to: to, at: point, &tally) }
+
         let first = from.map { node.childIndex($0) } ?? 0
         let last = to.map { node.childIndex($0) } ?? node.count - 1
         if first > last { return }
+
         for index in first...last {
             let lower = index == first ? from : nil
             let upper = index == last ? to : nil
             let sums = node.totals + index
+
             if lower == nil, upper == nil, sums.pointee.newest <= point.wholeRevision,
                 tally.rowsLeft == 0 || sums.pointee.liveKeys <= tally.rowsLeft
             {
@@ -80,11 +86,13 @@ extension KeyIndex {
         let first = from.map { leaf.lowerBound($0).index } ?? 0
         let last = to.map { leaf.lowerBound($0).index } ?? leaf.count
         if first >= last { return }
+
         if tally.leavesLeft == 0 {
             tally.resume = leaf.entries + first
             return
         }
         tally.leavesLeft -= 1
+
         for index in first..<last {
             guard let version = (leaf.entries + index).pointee.live(at: point, needsNumbers: false) else { continue }
             tally.keys += 1

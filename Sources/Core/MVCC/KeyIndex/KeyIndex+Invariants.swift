@@ -5,6 +5,7 @@ extension KeyIndex {
     func checkInvariants() {
         var walk = IndexWalk()
         let sums = walk.check(root, from: nil, to: nil, isRoot: true)
+
         invariant(walk.previousLeaf?.pointee.next == nil, "the last leaf has a next one")
         invariant(sums.liveKeys == totals.liveKeys, "the index miscounts its live keys")
         invariant(sums.liveRowBytes == totals.liveRowBytes, "the index miscounts its live bytes")
@@ -16,6 +17,7 @@ extension KeyIndex {
     }
 }
 
+/// Checks the nodes in key order, and counts what they contain.
 private struct IndexWalk {
     var previousLeaf: IndexNodePointer?
     var entries = 0
@@ -28,8 +30,10 @@ private struct IndexWalk {
         invariant(node.count <= IndexNode.capacity && (isRoot || node.count > 0), "a node is empty or too full")
         checkKeys(node, from: from, to: to)
         if node.isLeaf { return checkLeaf(node) }
+
         invariant(!isRoot || node.count > 1, "the root has only one child")
         invariant(node.separators[0].base == nil, "the first child of a node has a separator")
+
         var sums = IndexTotals()
         for index in 0..<node.count {
             let child = node.children[index]
@@ -37,6 +41,7 @@ private struct IndexWalk {
             let lower = index == 0 ? from : node.key(index)
             let upper = index + 1 == node.count ? to : node.key(index + 1)
             let found = check(child, from: lower, to: upper, isRoot: false)
+
             let noted = node.totals[index]
             invariant(found.newest <= noted.newest, "a child is newer than its parent's totals say")
             invariant(
@@ -51,11 +56,13 @@ private struct IndexWalk {
         let prefix = Int(node.pointee.prefixCount)
         let known = UnsafeRawBufferPointer(start: node.prefix, count: prefix)
         guard node.firstKey < node.count else { return }
+
         for index in node.firstKey..<node.count {
             let key = node.key(index)
             if index > node.firstKey { invariant(compareBytes(node.key(index - 1), key) < 0, "keys out of order") }
             if let from { invariant(compareBytes(from, key) <= 0, "a key below its node's range") }
             if let to { invariant(compareBytes(key, to) < 0, "a key above its node's range") }
+
             invariant(key.count >= prefix, "a key shorter than its node's prefix")
             invariant(
                 commonPrefix(key, known, atMost: prefix) == prefix, "a key without its node's prefix")
@@ -67,11 +74,13 @@ private struct IndexWalk {
         invariant(leaf.pointee.previous == previousLeaf, "the link to the previous leaf is wrong")
         if let previousLeaf { invariant(previousLeaf.pointee.next == leaf, "the link to the next leaf is wrong") }
         previousLeaf = leaf
+
         for index in 0..<leaf.count {
             let entry = leaf.entries[index]
             entries += 1
             versions += 1 + entry.historyCount
             recordBytes += Int(entry.latest.recordBytes)
+
             var before = Revision(main: 0, sub: 0)
             for version in (0..<entry.historyCount).map(entry.older) {
                 let revision = Revision(main: version.main, sub: version.sub)

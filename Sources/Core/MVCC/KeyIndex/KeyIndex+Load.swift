@@ -11,6 +11,7 @@ extension KeyIndex {
     mutating func load(_ version: KeyVersion, _ key: UnsafeRawBufferPointer) -> UnsafeMutablePointer<KeyEntry> {
         versionCount += 1
         recordBytes += Int(version.recordBytes)
+
         let order = root.count == 0 ? -1 : compareBytes(root.key(root.count - 1), key)
         invariant(order <= 0, "keys are loaded out of order")
         if order == 0 {
@@ -21,6 +22,7 @@ extension KeyIndex {
             root.count += 1
             entryCount += 1
         }
+
         return root.entries + root.count - 1
     }
 
@@ -35,12 +37,15 @@ extension KeyIndex {
     /// Builds the inner nodes above the loaded leaves.
     mutating func finishLoading() {
         root.refreshPrefix()
+
         var level: [(node: IndexNodePointer, separator: IndexSeparator, totals: IndexTotals)] = []
         for leaf in sequence(first: root, next: { $0.pointee.previous }) {
             let separator = leaf.pointee.previous.map { IndexSeparator(between: $0, leaf) }
             level.append((leaf, separator ?? IndexSeparator(), leaf.sum()))
         }
         level.reverse()
+
+        // Each round builds one level. The separator of a first child moves up, and becomes that of its parent.
         while level.count > 1 {
             level = stride(from: 0, to: level.count, by: Self.loadedFill).map { start in
                 let parent = pool.makeNode(level: level[start].node.pointee.level + 1)
@@ -54,6 +59,7 @@ extension KeyIndex {
                 return (parent, level[start].separator, parent.sum())
             }
         }
+
         (root, totals) = (level[0].node, level[0].totals)
     }
 }

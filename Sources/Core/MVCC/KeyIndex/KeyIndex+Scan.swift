@@ -28,6 +28,7 @@ extension KeyIndex {
         var left = entriesMax
         var node: IndexNodePointer? = leafFor(span.start)
         var index = node.unsafelyUnwrapped.lowerBound(span.start).index
+
         while let leaf = node {
             let end = endIndex(leaf, span.end)
             while index < end {
@@ -36,6 +37,7 @@ extension KeyIndex {
                 left -= 1
                 index += 1
             }
+
             if end < leaf.count { return .finished }
             node = leaf.pointee.next
             index = 0
@@ -60,6 +62,7 @@ extension KeyIndex {
                 if left == 0 || !body(entry) { return .stopped(entry) }
                 left -= 1
             }
+
             if start > 0 { return .finished }
             node = leaf.pointee.previous
         }

@@ -4,11 +4,13 @@ import MartletPrimitives
 extension KeyIndex {
     /// Inserts a new key at the position where `path` ends.
     mutating func insert(_ key: UnsafeRawBufferPointer, _ version: KeyVersion, _ path: inout IndexPath) {
+        // Making room invalidates the path. It takes several rounds if the leaf's ancestors are full too.
         while path.leaf.count == IndexNode.capacity {
             if !shareWithNeighbour(path) { splitOne(path) }
             let entry = locate(key, &path)
             invariant(entry == nil, "a new key exists before its insertion")
         }
+
         let leaf = path.leaf
         let index = path.leafIndex
         leaf.admit(key)
@@ -16,6 +18,7 @@ extension KeyIndex {
         (leaf.entries + index).initialize(to: KeyEntry(copying: key, version, &pool))
         leaf.heads[index] = keyHead(key, from: Int(leaf.pointee.prefixCount))
         entryCount += 1
+
         var change = IndexTotals()
         change.add(leaf.entries[index], sign: 1)
         add(change, along: path)
@@ -29,20 +32,25 @@ extension KeyIndex {
         func room(_ child: Int) -> Int {
             child >= 0 && child < parent.count ? IndexNode.capacity - parent.children[child].count : 0
         }
+
         let other = room(index - 1) >= room(index + 1) ? index - 1 : index + 1
         let count = room(other) / 2
         guard count >= 2 else { return false }
+
         let (leaf, neighbour) = (path.leaf, parent.children[other])
         let moved = other < index ? 0..<count : leaf.count - count..<leaf.count
         for position in moved {
             leaf.entries[position].key.prefetch()
             leaf.entries[position].prefetchAnnex()
         }
+
         for position in moved {
             parent.totals[index].add(leaf.entries[position], sign: -1)
             parent.totals[other].add(leaf.entries[position], sign: 1)
         }
         move(moved, of: leaf, to: other < index ? neighbour.count : 0, of: neighbour)
+
+        // The border between the two leaves has moved, so they need a new separator.
         let right = max(index, other)
         let separator = IndexSeparator(between: parent.children[right - 1], parent.children[right])
         parent.admit(separator.bytes)
@@ -55,19 +63,22 @@ extension KeyIndex {
     private func move(_ range: Range<Int>, of source: IndexNodePointer, to start: Int, of target: IndexNodePointer) {
         target.admit(source.key(range.lowerBound))
         target.admit(source.key(range.upperBound - 1))
+
         target.shiftEntries(from: start, by: range.count)
         (target.entries + start).update(from: source.entries + range.lowerBound, count: range.count)
         for index in start..<start + range.count {
             target.heads[index] = keyHead(target.key(index), from: Int(target.pointee.prefixCount))
         }
+
         source.shiftEntries(from: range.upperBound, by: -range.count)
         source.refreshPrefix(hasHeads: true)
     }
 
-    /// Splits the highest full node on the path whose parent has room. The path is invalid afterwards.
+    /// Splits the lowest node on the path whose parent has room, or else the root. The path is invalid afterwards.
     private mutating func splitOne(_ path: borrowing IndexPath) {
         var level = path.depth - 1
         while level > 0, path[level - 1].node.count == IndexNode.capacity { level -= 1 }
+
         if level == 0 {
             let top = pool.makeNode(level: root.pointee.level + 1)
             top.count = 1
@@ -93,17 +104,20 @@ extension KeyIndex {
         } else {
             (right, separator) = moveChildren(of: left, from: left.count / 2)
         }
+
         left.refreshPrefix(hasHeads: true)
         right.refreshPrefix()
         insertChild(right, separator, right.sum(), at: index + 1, of: parent)
         parent.totals[index] = left.sum()
     }
 
+    /// Moves the entries from `middle` on to a new leaf, which it links after `left` and returns.
     private mutating func moveEntries(of left: IndexNodePointer, from middle: Int) -> IndexNodePointer {
         let right = pool.makeNode(level: 0)
         right.count = left.count - middle
         right.entries.update(from: left.entries + middle, count: right.count)
         left.count = middle
+
         right.pointee.next = left.pointee.next
         right.pointee.previous = left
         left.pointee.next?.pointee.previous = right
@@ -111,6 +125,7 @@ extension KeyIndex {
         return right
     }
 
+    /// Moves the children from `middle` on to a new node. Returns that node and its separator for the parent.
     private mutating func moveChildren(
         of left: IndexNodePointer, from middle: Int
     ) -> (IndexNodePointer, IndexSeparator) {
@@ -120,6 +135,7 @@ extension KeyIndex {
         right.totals.update(from: left.totals + middle, count: right.count)
         right.separators.update(from: left.separators + middle, count: right.count)
         left.count = middle
+
         let separator = right.separators[0]
         right.separators[0] = IndexSeparator()
         return (right, separator)
@@ -130,11 +146,13 @@ extension KeyIndex {
         of parent: IndexNodePointer
     ) {
         parent.admit(separator.bytes)
+
         let moved = parent.count - index
         (parent.children + index + 1).update(from: parent.children + index, count: moved)
         (parent.totals + index + 1).update(from: parent.totals + index, count: moved)
         (parent.separators + index + 1).update(from: parent.separators + index, count: moved)
         (parent.heads + index + 1).update(from: parent.heads + index, count: moved)
+
         parent.children[index] = child
         parent.totals[index] = sums
         parent.separators[index] = separator
@@ -156,6 +174,7 @@ extension KeyIndex {
         change.add(leaf.entries[index], sign: -1)
         change.newest = 0
         add(change, along: path)
+
         leaf.entries[index].free { pool.deallocate($0, $1) }
         leaf.shiftEntries(from: index + 1, by: -1)
         entryCount -= 1
@@ -168,6 +187,7 @@ extension KeyIndex {
             let (parent, index) = path[level - 1]
             let node = path[level].node
             if node.count >= Self.fillMin { break }
+
             if node.count == 0 {
                 unlinkIfLeaf(node)
                 pool.giveBack(node)
@@ -181,6 +201,8 @@ extension KeyIndex {
             }
             level -= 1
         }
+
+        // A root with one child is replaced by the child, and a root without children by an empty leaf.
         while !root.isLeaf, root.count == 1 {
             let child = root.children[0]
             root.separators[0].free()
@@ -199,6 +221,7 @@ extension KeyIndex {
         let left = parent.children[index - 1]
         let right = parent.children[index]
         let start = left.count
+
         if left.isLeaf {
             (left.entries + start).update(from: right.entries, count: right.count)
             unlinkIfLeaf(right)
@@ -210,6 +233,7 @@ extension KeyIndex {
         }
         left.count += right.count
         left.refreshPrefix()
+
         pool.giveBack(right)
         parent.totals[index - 1] += parent.totals[index]
         removeChild(at: index, of: parent)
@@ -230,6 +254,7 @@ extension KeyIndex {
         let movedSeparators = max(parent.count - gone - 1, 0)
         (parent.separators + gone).update(from: parent.separators + gone + 1, count: movedSeparators)
         (parent.heads + gone).update(from: parent.heads + gone + 1, count: movedSeparators)
+
         let moved = parent.count - index - 1
         (parent.children + index).update(from: parent.children + index + 1, count: moved)
         (parent.totals + index).update(from: parent.totals + index + 1, count: moved)

@@ -6,6 +6,8 @@ extension KeyIndex {
     func locateSuperseded(from key: UnsafeRawBufferPointer, _ path: inout IndexPath) -> Bool {
         _ = locate(key, &path)
         if path.leaf.sum().superseded > 0, path.leafIndex < path.leaf.count { return true }
+
+        // Climb until a subtree to the right of the path has superseded versions.
         var level = path.depth - 2
         while level >= 0 {
             let (node, index) = path[level]
@@ -46,12 +48,14 @@ extension KeyIndex {
                 index += 1
                 continue
             }
+
             if trim(entry, to: revision, path, &removed) {
                 removeEntry(at: index, path)
             } else {
                 index += 1
             }
         }
+
         rebalance(path)
     }
 
@@ -63,6 +67,9 @@ extension KeyIndex {
     ) -> Bool {
         let history = entry.pointee.historyCount
         let latest = entry.pointee.latest
+
+        // The newest version at `revision` stays, unless it is a tombstone of an earlier revision. All versions before
+        // it are obsolete.
         var dropped = history
         var dropsLatest = false
         if latest.main <= revision {
@@ -73,6 +80,7 @@ extension KeyIndex {
             let kept = entry.pointee.older(visible - 1)
             dropped = kept.isTombstone && kept.main < revision ? visible : visible - 1
         }
+
         if dropped > 0 {
             for index in 0..<dropped { forget(entry.pointee.older(index), &removed) }
             var change = IndexTotals()
@@ -80,6 +88,7 @@ extension KeyIndex {
             entry.pointee.dropOldest(dropped, &pool)
             add(change, along: path)
         }
+
         if dropsLatest { forget(latest, &removed) }
         return dropsLatest
     }

@@ -4,12 +4,13 @@ import MartletPrimitives
 ///
 /// With the totals (live keys, size of their rows, newest revision), counting a range at the current revision takes
 /// O(log n). At an older revision, the count skips every subtree that has not changed since. The size of a row follows
-/// from the size of its record, so the size of an answer is known before any record is read.
+/// from the size of its record, so the size of a response is known before any record is read.
 ///
 /// Owner: only the apply thread changes the index, with the store's lock held. It may read the index without the lock;
-/// other threads need the lock. The index itself never takes the lock. Memory: 32 bytes for each key and 8 for its
-/// head, in leaves that are about 85 % full, and the key's bytes. A key with older versions takes 40 more, and 32 for
-/// each of them.
+/// other threads need the lock. The index itself never takes the lock.
+///
+/// Memory: each key takes its own bytes, and 40 bytes for its entry and head in a leaf. Leaves are about 85 % full. A
+/// key with older versions takes 40 bytes more, and 32 bytes for each of those versions.
 struct KeyIndex: ~Copyable {
     var root: IndexNodePointer
     var pool = IndexPool()
@@ -64,6 +65,7 @@ struct KeyIndex: ~Copyable {
             path.push(node, index)
             node = node.children[index]
         }
+
         let (index, isEqual) = node.lowerBound(key)
         path.push(node, index)
         return isEqual ? node.entries + index : nil
@@ -83,6 +85,7 @@ struct KeyIndex: ~Copyable {
     mutating func add(_ version: KeyVersion, _ key: UnsafeRawBufferPointer, isPresent: Bool, _ path: inout IndexPath) {
         versionCount += 1
         recordBytes += Int(version.recordBytes)
+
         if isPresent {
             let entry = path.leaf.entries + path.leafIndex
             var change = IndexTotals()
@@ -130,7 +133,9 @@ struct IndexPath: ~Copyable {
 
     /// Moves to the beginning of the next leaf, if there is one.
     mutating func moveToNextLeaf() {
+        // The paths to the two leaves part at the lowest node that has a further child.
         guard let fork = (0..<depth - 1).last(where: { steps[$0].index + 1 < steps[$0].node.count }) else { return }
+
         steps[fork].index += 1
         for step in fork + 1..<depth { steps[step] = (steps[step - 1].node.children[steps[step - 1].index], 0) }
     }

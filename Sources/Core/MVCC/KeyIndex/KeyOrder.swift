@@ -71,13 +71,16 @@ struct KeyOrder: ~Copyable {
     @inline(__always)
     mutating func drain(_ body: (inout FieldReader) -> Void) {
         sort()
+
         for index in 0..<count {
             if index + Self.lookAhead < count {
                 martlet_prefetch(items[index + Self.lookAhead].field)
                 martlet_prefetch(items[index + Self.lookAhead].field + 63)
             }
+
             var reader = FieldReader(position: items[index].field)
             body(&reader)
+
             if (index + 1) % Self.itemsPerPage == 0 {
                 HugePages.free(items + pages.removeFirst() * Self.itemsPerPage, 1)
             }
@@ -91,10 +94,12 @@ struct KeyOrder: ~Copyable {
 
     private func sort() {
         guard count > 1 else { return }
+
         let scratch = Self.allocate(pages: pages.count)
         defer { HugePages.free(scratch, pages.count) }
         let counts = UnsafeMutablePointer<Int>.allocate(capacity: 1 << Self.digitWidthMax)
         defer { counts.deallocate() }
+
         var groups = [Group(range: 0..<count, offset: 0, hasHeads: false)]
         while var group = groups.popLast() {
             if !group.hasHeads { loadHeads(&group) }
@@ -110,6 +115,7 @@ struct KeyOrder: ~Copyable {
     private func loadHeads(_ group: inout Group) {
         let first = UnsafeRawBufferPointer(rebasing: items[group.range.lowerBound].key[group.offset...])
         var shared = first.count
+
         for index in group.range.prefix(Self.lookAhead) { martlet_prefetch(items[index].field) }
         for index in group.range {
             if index + Self.lookAhead < group.range.upperBound {
@@ -120,6 +126,8 @@ struct KeyOrder: ~Copyable {
             items[index].head = keyHead(rest, from: 0) & ~0xff | UInt64(min(rest.count, 8))
             if shared >= 7 { shared = commonPrefix(first, rest, atMost: shared) }
         }
+
+        // If the keys share a whole head, the heads decide nothing. They are read again after the shared bytes.
         guard shared >= 7 else { return }
         group.offset += shared
         loadHeads(&group)
@@ -134,10 +142,14 @@ struct KeyOrder: ~Copyable {
         var differing: UInt64 = 0
         for index in group.range { differing |= items[index].head ^ items[start].head }
         if differing == 0 { return addEqualHeads(group.range, group.offset, &groups) }
+
+        // The digit is narrow enough that there are no more buckets than items.
         let width = min(Self.digitWidthMax, Int.bitWidth - 1 - group.range.count.leadingZeroBitCount)
         let shift = UInt64(max(0, 64 - differing.leadingZeroBitCount - width))
         let mask = Int(truncatingIfNeeded: differing &>> shift)
         func digit(_ index: Int) -> Int { Int(truncatingIfNeeded: items[index].head &>> shift) & mask }
+
+        // Count the items of each bucket, and then replace each count by the position at which the bucket begins.
         counts.initialize(repeating: 0, count: mask + 1)
         for index in group.range { counts[digit(index)] &+= 1 }
         var position = 0
@@ -148,6 +160,7 @@ struct KeyOrder: ~Copyable {
             }
             (counts[value], position) = (position, end)
         }
+
         for index in group.range {
             let next = counts + digit(index)
             scratch[next.pointee] = items[index]
@@ -156,6 +169,7 @@ struct KeyOrder: ~Copyable {
         (items + start).update(from: scratch, count: group.range.count)
     }
 
+    /// Sorts a group by insertion, and queues each run of equal heads.
     private func sortSmall(_ group: Group, _ groups: inout [Group]) {
         var start = group.range.lowerBound
         for index in group.range {
@@ -167,6 +181,7 @@ struct KeyOrder: ~Copyable {
             }
             items[place] = item
         }
+
         while start < group.range.upperBound {
             var end = start + 1
             while end < group.range.upperBound, items[end].head == items[start].head { end += 1 }
@@ -189,7 +204,11 @@ package func partitionPoint(_ count: Int, isBefore: (Int) -> Bool) -> Int {
     var (low, high) = (0, count)
     while low < high {
         let middle = (low + high) / 2
-        if isBefore(middle) { low = middle + 1 } else { high = middle }
+        if isBefore(middle) {
+            low = middle + 1
+        } else {
+            high = middle
+        }
     }
     return low
 }

@@ -16,6 +16,7 @@ struct KeyReference: Equatable, Sendable {
         let start = block + (Self.blockBytes(key.count) - key.count)
         if start != block { block.storeBytes(of: key.count, as: Int.self) }
         if let base = key.baseAddress { start.copyMemory(from: base, byteCount: key.count) }
+
         invariant(UInt(bitPattern: start) >> 48 == 0, "an address has more than 48 bits")
         bits = UInt(bitPattern: start) << 16 | UInt(min(key.count, Self.longKey))
     }

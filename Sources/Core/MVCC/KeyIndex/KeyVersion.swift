@@ -37,6 +37,6 @@ package struct KeyVersion: Equatable, Sendable {
     package var hasLease: Bool { versionBits & 1 != 0 }
     package var isTombstone: Bool { versionBits == 0 }
 
-    /// The size of the record as a row of an answer: an element of a repeated message field with a one-byte tag.
+    /// The size of the record as a row of a response: an element of a repeated message field with a one-byte tag.
     package var rowBytes: Int { 1 + ProtoSize.varint(UInt64(recordBytes)) + Int(recordBytes) }
 }

@@ -22,6 +22,7 @@ package struct DeletedKeys: RandomAccessCollection, Sendable {
         // per key.
         defer { extendLifetime(keys) }
         var borrowed = keys.map { $0.withUnsafeBytes { $0 } }
+
         if keys.count < Self.radixSortMin { borrowed.sort { compareBytes($0, $1) < 0 } }
         self.init(copying: borrowed)
         if keys.count >= Self.radixSortMin { KeyOrder.sort(&offsets, in: fields) }
@@ -30,6 +31,7 @@ package struct DeletedKeys: RandomAccessCollection, Sendable {
     /// Keeps the order of `keys`.
     init(copying keys: [UnsafeRawBufferPointer]) {
         if keys.isEmpty { return }
+
         var offsets: [Int] = []
         let bytesMax = keys.reduce(0) { $0 + $1.count + FieldWriter.numberBytesMax }
         fields = [UInt8](unsafeUninitializedCapacity: bytesMax) { buffer, count in
@@ -43,6 +45,7 @@ package struct DeletedKeys: RandomAccessCollection, Sendable {
             }
             count = writer.position - start
         }
+
         self.offsets = offsets
         endIndex = keys.count
     }

@@ -1,7 +1,7 @@
 import MartletPrimitives
 
 /// Protects the history that a reader at one revision needs from compaction, until the pin is released. Use it for
-/// answers that are read later. A `RangePlan` pins its revision itself. Any thread may release the pin.
+/// responses that are read later. A `RangePlan` pins its revision itself. Any thread may release the pin.
 package final class HistoryPin: Sendable {
     private let store: Store
     package let revision: Int64
@@ -16,7 +16,7 @@ package final class HistoryPin: Sendable {
 }
 
 extension Store {
-    /// Pins a revision that can still be read. Apply thread, because it also runs the sweep.
+    /// Pins a revision that can still be read. Only the apply thread may call this, so no sweep runs at the same time.
     package func pinHistory(_ revision: Int64) -> HistoryPin {
         applyOwner.check("the store's write side")
         withState { $0.history.add(revision) }

@@ -1,11 +1,11 @@
 package import MartletPrimitives
 import MartletWire
 
-/// A planned answer to a range request, at one pinned revision. Its counts and sizes are known. Its rows are written
+/// A planned response to a range request, at one pinned revision. Its counts and sizes are known. Its rows are written
 /// slice by slice.
 ///
 /// Only the thread of its reader may use a plan. An open plan prevents the removal of records that it needs, so callers
-/// limit the time they keep it. Memory: O(slice), except for answers that are sorted by anything but the key.
+/// limit the time they keep it. Memory: O(slice), except for responses that are sorted by anything but the key.
 package struct RangePlan: ~Copyable, @unchecked Sendable {
     // Used on its reader's thread only.
     private let reader: StoreReader
@@ -18,7 +18,7 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
     package let count: Int64
     /// True if the limit cut off rows.
     package let more: Bool
-    /// The number of rows in the answer.
+    /// The number of rows in the response.
     package let rowCount: Int
     /// The exact size of all rows in bytes. Each row is an element of `RangeResponse.kvs`, with its tag and length.
     package let rowBytes: Int
@@ -57,6 +57,7 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
     /// Completes the prepared slice with the result of `StoreReader.fetch`.
     package mutating func supply(_ records: [Bytes]) {
         reader.threadOwner.check("a range plan")
+
         var next = 0
         for index in state.pointee.rows.indices where state.pointee.rows[index].record == nil {
             state.pointee.rows[index].record = records[next]
@@ -84,6 +85,7 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
             try writeSlice(into: UnsafeMutableRawBufferPointer(rebasing: rest[..<count]))
             rest = UnsafeMutableRawBufferPointer(rebasing: rest[count...])
         }
+
         invariant(rest.count == 0, "a range response is \(rest.count) bytes shorter than planned")
     }
 
@@ -101,7 +103,7 @@ struct RangeSummary {
 
 /// Limits for the work that is done in one hold of the store's lock.
 enum RangeLimits {
-    /// Answers up to this number of rows and bytes are collected while the lock is held for planning.
+    /// Responses up to this number of rows and bytes are collected while the lock is held for planning.
     static let smallRows = 32
     static let smallBytes = 64 << 10
     /// The maximum number of index entries that are visited in one hold of the lock.
@@ -117,7 +119,9 @@ extension StoreReader {
     /// docs/internals/etcd-behaviour.md, section 1.1.
     package func plan(_ query: RangeQuery) throws(StoreError) -> RangePlan {
         threadOwner.check("a store reader")
+
         if query.isSingle, query.keysOnly, query.target == .value { return try planByValue(query) }
+
         let state = takeState()
         state.pointee.rowField = query.rowField
         do throws(StoreError) {
@@ -131,7 +135,7 @@ extension StoreReader {
         }
     }
 
-    /// Plans a single key as a range, because only sorted answers contain the lease that etcd returns here (see
+    /// Plans a single key as a range, because only sorted responses contain the lease that etcd returns here (see
     /// `KeyOnlyRow`).
     private func planByValue(_ query: RangeQuery) throws(StoreError) -> RangePlan {
         let key = Bytes(copying: query.key)
@@ -147,16 +151,20 @@ extension StoreReader {
             let (point, header) = try resolve(query, shared)
             state.point = point
             var summary = RangeSummary(headerRevision: header)
+
             guard let entry = shared.index.find(query.key),
                 let version = entry.pointee.live(at: point, needsNumbers: query.keysOnly || query.hasFilters)
             else { return summary }
             summary.count = 1
             if query.countOnly || !query.filter.passes(version) { return summary }
+
             state.keysOnly = query.keysOnly
             append(entry, version, to: &state, shared)
             summary.rowCount = 1
             summary.rowBytes = state.sliceBytes
             state.isPrepared = true
+
+            // The slice holds on to a record that is in memory. Only a record on disk needs protection from the sweep.
             if state.needsDisk { pin(&state) }
             return summary
         }
@@ -170,6 +178,7 @@ extension StoreReader {
                 return RangeSummary(headerRevision: header)
             }
         }
+
         state.setSpan(span)
         state.keysOnly = query.keysOnly
         state.filter = query.filter
@@ -177,6 +186,7 @@ extension StoreReader {
         state.descending = query.target == .key && query.order == .descend
         let limit = query.limit > 0 ? Int(query.limit) : Int.max
         state.rowsLeft = limit
+
         var summary = RangeSummary(headerRevision: 0)
         let isPlain = query.target == .key && !query.hasFilters && !query.keysOnly && !state.descending
         let isDone = try countSpan(query, &state, &summary, gathers: isPlain && !query.countOnly, limit: limit)
@@ -186,10 +196,13 @@ extension StoreReader {
             return summary
         }
         if isDone { return summary }
+
         if scope == .brief, !isPlain {
             let visited = query.target != .key || query.hasFilters ? summary.count : min(summary.count, limit)
             if visited > ReaderScope.briefKeysMax { throw .wouldBlock(needed: .memory) }
         }
+
+        // Counting may have advanced the start of the span.
         state.setSpan(span)
         if query.target != .key {
             try planSorted(query, &state, &summary)
@@ -213,7 +226,7 @@ extension StoreReader {
         if state.isPinned { unpin(&state) }
     }
 
-    /// Counts the keys of the span and pins its revision. With `gathers`, also collects the rows of a small answer.
+    /// Counts the keys of the span and pins its revision. With `gathers`, also collects the rows of a small response.
     /// Returns true if it collected them.
     private func countSpan(
         _ query: RangeQuery, _ state: inout RangeState, _ summary: inout RangeSummary, gathers: Bool, limit: Int
@@ -221,6 +234,7 @@ extension StoreReader {
         var tally = RangeTally(rowsMax: limit, leavesMax: RangeLimits.leavesPerStep)
         var isGathered = false
         var isFirst = true
+
         repeat {
             try store.withState { (shared) throws(StoreError) in
                 if isFirst {
@@ -228,6 +242,7 @@ extension StoreReader {
                     pin(&state)
                     isFirst = false
                 }
+
                 tally.leavesLeft = RangeLimits.leavesPerStep
                 state.withSpan { shared.index.count($0, at: state.point, &tally) }
                 if let next = tally.resume {
@@ -241,6 +256,7 @@ extension StoreReader {
                 }
             }
         } while tally.resume != nil
+
         summary.count = tally.keys
         summary.rowBytes = tally.rowBytes
         if isGathered {
@@ -251,8 +267,8 @@ extension StoreReader {
         return isGathered
     }
 
-    /// Collects the rows of a small answer while the lock is held. Returns false if the answer is too large, or if too
-    /// many deleted keys lie between the rows.
+    /// Collects the rows of a small response while the lock is held. Returns false if the response is too large, or if
+    /// too many deleted keys lie between the rows.
     private func gatherSmall(
         _ query: RangeQuery, _ state: inout RangeState, _ tally: RangeTally, _ shared: borrowing StoreState, limit: Int
     ) -> Bool {
@@ -260,6 +276,7 @@ extension StoreReader {
         guard rows <= RangeLimits.smallRows, tally.rowBytes <= RangeLimits.smallBytes, let span = query.span else {
             return false
         }
+
         if rows > 0 {
             let point = state.point
             _ = shared.index.scan(span, descending: false, entriesMax: RangeLimits.entriesPerStep) { entry in
@@ -269,6 +286,7 @@ extension StoreReader {
                 return state.rows.count < rows
             }
         }
+
         if state.rows.count < rows {
             state.clearSlice()
             return false
@@ -286,6 +304,7 @@ extension StoreReader {
         var hasMore = false
         let point = state.point
         let (filter, keysOnly) = (state.filter, state.keysOnly)
+
         walk(&state) { (_, entry, _) in
             guard let version = entry.pointee.live(at: point), filter.passes(version) else { return true }
             if rows == limit {
@@ -296,6 +315,7 @@ extension StoreReader {
             bytes += keysOnly ? KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version) : version.rowBytes
             return true
         }
+
         summary.rowCount = rows
         summary.rowBytes = bytes
         summary.more = hasMore
@@ -316,6 +336,7 @@ extension StoreReader {
             swap(&start, &state.start)
             swap(&end, &state.end)
             var isRefused = false
+
             let isFinished = store.withState { shared in
                 let bound = state.hasEnd
                 let stop = start.withUnsafeBytes { start in
@@ -329,12 +350,14 @@ extension StoreReader {
                         }
                     }
                 }
+
                 swap(&start, &state.start)
                 swap(&end, &state.end)
                 guard case .stopped(let entry) = stop else { return true }
                 state.resume(at: entry)
                 return false
             }
+
             if isFinished { return true }
             if isRefused { return false }
         }

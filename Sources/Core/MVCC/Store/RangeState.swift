@@ -11,13 +11,14 @@ struct RowReference {
     var revision: Revision { Revision(main: main, sub: sub) }
 }
 
-/// A row of a sorted answer.
+/// A row of a sorted response.
 struct SortedRow {
+    /// The sort key: a revision or a version number. A sort by value does not use it.
     var key: Int64
     /// The position in key order, which decides between equal sort keys.
     var order: Int
     var version: KeyVersion
-    /// The size of the row in the answer.
+    /// The size of the row in the response.
     var rowBytes: Int
 }
 
@@ -62,12 +63,14 @@ struct RangeState {
         keepsLease = false
         sliceBytes = 0
         isPrepared = false
+
         return rows.capacity <= 4096 && encoded.capacity <= 64 << 10 && start.capacity + end.capacity <= 16 << 10
     }
 
     mutating func setSpan(_ span: KeySpan) {
         start.removeAll(keepingCapacity: true)
         start.append(contentsOf: span.start)
+
         end.removeAll(keepingCapacity: true)
         hasEnd = span.end != nil
         if let bytes = span.end { end.append(contentsOf: bytes) }
@@ -95,8 +98,8 @@ struct RangeState {
     }
 }
 
-/// A row without value. Like etcd, which answers such a request from its index, it also omits the lease. If the rows
-/// are sorted by value, etcd reads the records and includes the lease. So does this type.
+/// A row without value. Like etcd, which serves such a request from its index, it also omits the lease. If the rows are
+/// sorted by value, etcd reads the records and includes the lease. So does this type.
 enum KeyOnlyRow {
     static func recordBytes(keyCount: Int, _ version: KeyVersion, lease: Int64 = 0) -> Int {
         KeyValueCodec.encodedSize(

@@ -22,8 +22,10 @@ struct RecordCache {
         let cost = record.count + Self.overheadBytes
         guard cost <= bytesMax / 8, evicts || bytes + cost <= bytesMax else { return }
         guard records.updateValue(record, forKey: revision) == nil else { return }
+
         order.append(revision)
         bytes += cost
+
         while bytes > bytesMax, let oldest = order.popFirst(), let evicted = records.removeValue(forKey: oldest) {
             bytes -= evicted.count + Self.overheadBytes
         }

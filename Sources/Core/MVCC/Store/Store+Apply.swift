@@ -32,6 +32,7 @@ struct ApplierState: ~Copyable {
         let bytes = event.footprintBytes
         stagedBytes += bytes
         if event.isDelete { stagedDeletedBytes += bytes }
+
         stateHash = Self.chain(stateHash, event.checksum)
         staged.encoded.append(event)
     }
@@ -46,6 +47,7 @@ struct ApplierState: ~Copyable {
         let bytes = deletion.footprintBytes
         stagedBytes += bytes
         stagedDeletedBytes += bytes
+
         let first = Revision(main: main, sub: UInt32(deletion.subs.lowerBound))
         stateHash = deletion.withKeys { RecordChecksum.chain(stateHash, tombstonesOf: $0, from: first) }
         staged.append(deletion)
@@ -103,6 +105,7 @@ extension Store {
     @usableFromInline func finishWrite() {
         endReads()
         guard applier.pointee.staged.count > 0 else { return }
+
         let (events, bytes, deletedBytes) = applier.pointee.takeStaged(main: state.pointee.current + 1)
         publish(events, footprintBytes: Self.revisionBytes + bytes, deletedBytes: deletedBytes)
     }
@@ -144,6 +147,7 @@ extension Store {
     package func entryApplied(index: LogIndex, term: Term) {
         applyOwner.check("the store's write side")
         let hash = applier.pointee.stateHash
+
         withState { state in
             // The initial state of a new member is marked with index 0, before its first entry.
             invariant(
@@ -151,10 +155,12 @@ extension Store {
                 "entry \(index.rawValue) is applied twice")
             state.appliedIndex = index
             state.appliedTerm = term
+
             let mark = PersistMark(
                 revision: state.current, appliedIndex: index, appliedTerm: term, compactRevision: state.compact,
                 stateHash: hash, metaChanges: state.metaChanges, tailBytes: state.tailBytesAdded,
                 deletedBytes: state.deletedBytesAdded)
+
             // Batches end at marks and have at least `markBytesMin` bytes. So if the last mark is closer than that to
             // the one before it, the new mark replaces it.
             let count = state.marks.count
@@ -170,12 +176,15 @@ extension Store {
     /// Sets an entry of the meta table, or removes it if `value` is nil. The change is persisted together with the
     /// entry that `entryApplied` marks next. Keys must not begin with `store/`. Apply thread.
     ///
-    /// - Parameter isRoutine: True for frequent changes, which wait for the next commit. Others ask for one.
+    /// - Parameter isRoutine: True for frequent changes, which wait for the next regular commit. Any other change
+    ///   requests an early commit.
     package func setMeta(_ key: Bytes, _ value: Bytes?, isRoutine: Bool = false) {
         applyOwner.check("the store's write side")
         invariant(!Self.isOwnMeta(key), "meta entry \(key) is reserved for the store")
+
         let growth = Self.metaCost(key, value) - Self.metaCost(key, applier.pointee.meta[key])
         applier.pointee.meta[key] = value
+
         let change = MetaChange(key: key, value: value)
         withState { state in
             state.pendingMeta.append(change)
@@ -193,7 +202,9 @@ extension Store {
     /// The entries whose keys begin with `prefix`, in key order. Apply thread.
     package func metaEntries(prefix: Bytes) -> [(key: Bytes, value: Bytes)] {
         var found: [(key: Bytes, value: Bytes)] = []
-        for (key, value) in applier.pointee.meta where Self.hasPrefix(key, prefix) { found.append((key, value)) }
+        for (key, value) in applier.pointee.meta where Self.hasPrefix(key, prefix) {
+            found.append((key, value))
+        }
         found.sort { $0.key < $1.key }
         return found
     }

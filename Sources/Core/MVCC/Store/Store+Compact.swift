@@ -27,9 +27,11 @@ extension Store {
     /// above the current revision. Called while an entry is applied. Apply thread.
     package func compact(to revision: Int64) throws(StoreError) {
         applyOwner.check("the store's write side")
+
         let (compact, current) = (state.pointee.compact, state.pointee.current)
         if revision <= compact { throw .compacted(compactRevision: compact) }
         if revision > current { throw .futureRevision(currentRevision: current) }
+
         withState { state in
             state.compact = revision
             state.askForCommit()
@@ -44,35 +46,42 @@ extension Store {
     /// index at a time. Apply thread, when idle or between entries.
     package func sweepStep(maxKeys: Int) -> SweepProgress {
         applyOwner.check("the store's write side")
+
         if applier.pointee.sweep == nil {
+            // A pass removes nothing that a pinned reader needs, or that could be read again after a crash.
             let (target, swept, compact) = withState { state in
                 (min(state.persistedCompact, state.persisted, state.oldestPin), state.swept, state.compact)
             }
             if target <= swept { return compact > swept ? .waiting : .idle }
             applier.pointee.sweep = SweepPass(target: target)
         }
+
         if withState({ $0.pendingDeletions }) > options.pendingDeletionsMax { return .waiting }
         return sweep(maxKeys: maxKeys)
     }
 
     private func sweep(maxKeys: Int) -> SweepProgress {
         guard var pass = applier.pointee.sweep.take() else { return .idle }
+
         var removed: [Revision] = []
         var keysLeft = maxKeys
         var isAtEnd = false
         while keysLeft > 0, !isAtEnd {
             isAtEnd = !sweepLeaf(&pass, &removed, &keysLeft)
         }
+
         if !removed.isEmpty {
             withState { state in
                 state.sweepItems.append(.deletions(removed))
                 state.pendingDeletions += removed.count
             }
         }
+
         if !isAtEnd {
             applier.pointee.sweep = pass
             return .more
         }
+
         withState { state in
             state.swept = pass.target
             state.sweepItems.append(.finished(pass.target))
@@ -87,12 +96,15 @@ extension Store {
             state.pointee.index.locateSuperseded(from: $0, &applier.pointee.path)
         }
         guard found else { return false }
+
+        // Trimming can free the leaf's keys, so the cursor moves first.
         let leaf = applier.pointee.path.leaf
         keysLeft -= leaf.count
         pass.cursor.removeAll(keepingCapacity: true)
         pass.cursor.append(contentsOf: leaf.key(leaf.count - 1))
-        // The smallest key after the last one of the leaf.
+        // A zero byte turns the leaf's last key into the smallest key after it.
         pass.cursor.append(0)
+
         withState { $0.index.trimLeaf(applier.pointee.path, to: pass.target, &removed) }
         return true
     }

@@ -30,6 +30,7 @@ extension Store {
         let reader = try backend.makeReader()
         try reader.begin()
         defer { reader.end() }
+
         var recovery = Recovery()
         do throws(StoreError) {
             try recovery.readMeta(reader)
@@ -38,6 +39,7 @@ extension Store {
                 try recovery.verify(reader)
             }
         } catch { throw error.located(backend.path) }
+
         var applier = ApplierState(meta: recovery.meta, stateHash: recovery.stateHash, reader: reader)
         applier.listedLeases = recovery.leases
         let opening = recovery.opening
@@ -52,12 +54,15 @@ extension Store {
         let reader = try backend.makeReader()
         try reader.begin()
         defer { reader.end() }
+
         var failure: StoreError?
         var listed = exchange(&applier.pointee.listedLeases, with: [])[...]
         let everything = KeySpan(start: UnsafeRawBufferPointer(start: nil, count: 0), end: nil)
         _ = state.pointee.index.scan(everything, descending: false, entriesMax: .max) { entry in
+            // The listed leases are in key order too, so only the first one can belong to this entry.
             let known = listed.first?.key == entry.pointee.key ? listed.popFirst() : nil
             guard entry.pointee.hasLease else { return true }
+
             do throws(StoreError) {
                 let lease =
                     if let known, known.revision == entry.pointee.revision { known.lease } else {
@@ -70,6 +75,7 @@ extension Store {
                 return false
             }
         }
+
         if let failure { throw failure }
     }
 
@@ -81,6 +87,7 @@ extension Store {
                 LeaseID(try KeyValueView.decode(bytes, at: version).lease)
             }
         }
+
         let at = Revision(main: version.main, sub: version.sub)
         guard let stored = try reader.record(at: at) else {
             throw .corrupted(revision: at, detail: "it is missing", file: store.backend.path)
@@ -101,22 +108,31 @@ private struct Recovery: ~Copyable {
     mutating func readMeta(_ reader: any BackendReader) throws(StoreError) {
         var own: [Bytes: Bytes] = [:]
         for (key, value) in try reader.allMeta() {
-            if Store.isOwnMeta(key) { own[key] = value } else { meta[key] = value }
+            if Store.isOwnMeta(key) {
+                own[key] = value
+            } else {
+                meta[key] = value
+            }
         }
         state.metaBytes = meta.reduce(0) { $0 + Store.metaCost($1.key, $1.value) }
+
         guard let format = own[MetaKey.format] else {
             let records = try reader.recordCount()
             guard own.isEmpty, meta.isEmpty, records == 0 else {
                 throw .corrupted(revision: nil, detail: "the file contains data, but no format version")
             }
+
+            // The store is new. Its first commit writes the format version.
             let format = MetaChange(key: MetaKey.format, value: Bytes([MetaKey.formatVersion]))
             state.pendingMeta.append(format)
             state.metaChanges = 1
             return
         }
+
         guard format == Bytes([MetaKey.formatVersion]) else {
             throw .incompatible(detail: "format \(format) is not \(MetaKey.formatVersion)")
         }
+
         let applied = try numbers(own, MetaKey.applied, 2)
         state.appliedIndex = LogIndex(applied[0])
         state.appliedTerm = Term(applied[1])
@@ -126,9 +142,11 @@ private struct Recovery: ~Copyable {
         state.persistedCompact = state.compact
         state.swept = own[MetaKey.swept] == nil ? -1 : try number(own, MetaKey.swept)
         stateHash = UInt32(truncatingIfNeeded: try number(own, MetaKey.stateHash))
+
         guard state.current >= 1, state.compact <= state.current, state.swept <= state.compact else {
             throw .corrupted(revision: nil, detail: "the meta entries contradict each other")
         }
+
         state.persisted = state.current
         state.tail = Tail(next: state.current + 1)
     }
@@ -146,18 +164,22 @@ private struct Recovery: ~Copyable {
         let expected = try reader.recordCount()
         opening.catalogFault = catalog.obstacle
         var last = try scan(reader, after: try loadCatalog(reader, recordCount: expected))
+
+        // The records are authoritative. If the catalog led to another count, the index is rebuilt without it.
         if state.index.versionCount != expected, opening.listedVersions > 0 {
             opening = StoreOpening(catalogFault: Self.mismatch)
             state.index = KeyIndex()
             leases = []
             last = try scan(reader, after: nil)
         }
+
         guard state.index.versionCount == expected else {
             throw .corrupted(revision: last, detail: "\(state.index.versionCount) records were found of \(expected)")
         }
         guard last.main <= state.current else {
             throw .corrupted(revision: last, detail: "above the current revision \(state.current)")
         }
+
         opening.isVerified = opening.listedVersions == 0
         catalog.note(hasUnlisted: opening.scannedVersions > 0, isWrong: opening.catalogFault != nil)
     }
@@ -174,6 +196,8 @@ private struct Recovery: ~Copyable {
             return true
         }
         let capacity = min(max(recordCount, 0), catalogBytes)
+
+        // The catalog is in revision order, but the index is loaded in key order.
         var order = KeyOrder(capacity: capacity)
         var last: Revision?
         var fault: String?
@@ -183,7 +207,9 @@ private struct Recovery: ~Copyable {
                 guard order.count < capacity, entry.version.revision > floor else { return fault = Self.mismatch }
                 order.append(address)
             }
-            if !isSound { fault = "its block at revision \(block.last.main).\(block.last.sub) is damaged" }
+            if !isSound {
+                fault = "its block at revision \(block.last.main).\(block.last.sub) is damaged"
+            }
             last = block.last
             return fault == nil
         }
@@ -191,14 +217,18 @@ private struct Recovery: ~Copyable {
             opening.catalogFault = fault
             return nil
         }
+
         order.drain { fields in
             let listed = CatalogEntry(from: &fields)
             let key = state.index.load(listed.version, listed.key).pointee.key
+
+            // Only the lease of a key's newest version counts.
             if leases.last?.key == key { leases.removeLast() }
             guard listed.version.hasLease else { return }
             leases.append(ListedLease(key: key, revision: listed.version.revision, lease: listed.lease))
         }
         state.index.finishLoading()
+
         opening.listedVersions = state.index.versionCount
         return last
     }
@@ -212,6 +242,7 @@ private struct Recovery: ~Copyable {
                 throw .corrupted(revision: record.revision, detail: "out of order after \(last.main).\(last.sub)")
             }
             last = record.revision
+
             let entry = try CatalogEntry(record)
             state.index.add(entry.version, entry.key, &path)
             opening.scannedVersions += 1

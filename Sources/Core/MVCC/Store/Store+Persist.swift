@@ -10,19 +10,23 @@ extension Store {
     package func nextBatch(maxBytes: Int) -> PersistBatch? {
         backendOwner.check("the store's persisting side")
         invariant(!isBatchOut.load(ordering: .relaxed), "the previous batch is not persisted yet")
+
         var batch = PersistBatch()
         let mark = takeMarkAndMeta(&batch, maxBytes: maxBytes)
         takeSweepItems(&batch)
+
         if let mark {
             collectRevisions(through: mark.revision, &batch)
             batch.through = mark
             batch.endsEntry = true
+
             let applied = MetaKey.encode(mark.appliedIndex.rawValue, mark.appliedTerm.rawValue)
             batch.meta.append(MetaChange(key: MetaKey.applied, value: applied))
             batch.meta.append(number(MetaKey.revision, mark.revision))
             batch.meta.append(number(MetaKey.compact, mark.compactRevision))
             batch.meta.append(number(MetaKey.stateHash, Int64(mark.stateHash)))
         }
+
         if batch.isEmpty { return nil }
         isBatchOut.store(true, ordering: .relaxed)
         return batch
@@ -32,6 +36,8 @@ extension Store {
         MetaChange(key: key, value: MetaKey.encode(UInt64(bitPattern: value)))
     }
 
+    /// Chooses the mark at which the batch ends, and moves the meta changes up to it into the batch. The first mark is
+    /// taken even if it exceeds `maxBytes`. Returns nil if no mark waits.
     private func takeMarkAndMeta(_ batch: inout PersistBatch, maxBytes: Int) -> PersistMark? {
         withState { state in
             var chosen: PersistMark?
@@ -40,6 +46,7 @@ extension Store {
                 state.marks.removeFirst()
             }
             guard let chosen else { return nil }
+
             let count = chosen.metaChanges - state.metaChangesTaken
             batch.meta.append(contentsOf: state.pendingMeta.prefix(count))
             state.pendingMeta.removeFirst(count)
@@ -48,6 +55,7 @@ extension Store {
         }
     }
 
+    /// Moves the next removals of the sweep into the batch. See `SortedRemovals`.
     private func takeSweepItems(_ batch: inout PersistBatch) {
         if removals.revisions.isEmpty {
             var revisions: [Revision] = []
@@ -60,9 +68,12 @@ extension Store {
             revisions.sort()
             removals.revisions = revisions[...]
         }
+
         batch.deletions = Array(removals.revisions.prefix(options.batchDeletionsMax))
         removals.revisions.removeFirst(batch.deletions.count)
         withState { $0.pendingDeletions -= batch.deletions.count }
+
+        // A sweep is recorded as complete only together with its last removals.
         guard removals.revisions.isEmpty else { return }
         if let finished = removals.finished { batch.meta.append(number(MetaKey.swept, finished)) }
         removals = SortedRemovals()
@@ -81,6 +92,7 @@ extension Store {
             }
             next = end
         }
+
         for entry in batch.revisions {
             for event in entry.encoded { batch.recordBytes += event.storedCount }
             guard let deletions = entry.deletions else { continue }
@@ -98,6 +110,7 @@ extension Store {
         isBatchOut.store(false, ordering: .relaxed)
         measureBackend()
         guard batch.endsEntry else { return }
+
         let mark = batch.through
         let mustTrim = withState { state in
             invariant(mark.revision >= state.persisted, "the persisted revision would go back")
@@ -107,6 +120,7 @@ extension Store {
             state.tailBytesPersisted = mark.tailBytes
             state.deletedBytesPersisted = mark.deletedBytes
             noteTailSize(state)
+
             // While writes go on, the apply thread trims. It frees its own memory more cheaply than this thread can.
             return state.persisted == state.current || state.tail.bytes > options.tailBytesMax
         }
@@ -116,7 +130,7 @@ extension Store {
     private func trimTailToBudget() {
         var isOver = true
         while isOver {
-            // Released after the lock, because freeing memory takes time.
+            // These revisions are released after the lock, because freeing memory takes time.
             var dropped: [RevisionEvents] = []
             dropped.reserveCapacity(256)
             withState { state in

@@ -23,6 +23,7 @@ package final class Store: @unchecked Sendable {
     var removals = SortedRemovals()
     let applyOwner = ThreadOwner()
     let backendOwner = ThreadOwner()
+    /// True from `nextBatch` until `persisted`.
     let isBatchOut = Atomic<Bool>(false)
     private let publishedRevision: Atomic<Int64>
     private let wantsPrevious = Atomic<Bool>(false)
@@ -45,10 +46,12 @@ package final class Store: @unchecked Sendable {
         self.options = options
         self.opening = opening
         publishedRevision = Atomic(state.current)
+
         self.state = .allocate(capacity: 1)
         self.state.initialize(to: state)
         self.applier = .allocate(capacity: 1)
         self.applier.initialize(to: applier)
+
         measureBackend()
     }
 
@@ -57,6 +60,7 @@ package final class Store: @unchecked Sendable {
         for main in state.pointee.persisted + 1..<state.pointee.tail.next {
             for deletion in state.pointee.tail[main].deletions ?? [] { deletion.copyKeys() }
         }
+
         state.deinitialize(count: 1)
         state.deallocate()
         applier.deinitialize(count: 1)
@@ -84,8 +88,8 @@ package final class Store: @unchecked Sendable {
     /// wait for the disk.
     package var isTailFull: Bool { tailIsFull.load(ordering: .relaxed) }
 
-    /// True if events include the previous record of their key, if that is in memory. Set while a watcher wants
-    /// previous values.
+    /// True if each event includes the previous record of its key, provided that the record is in memory. It is set
+    /// while a watcher wants previous values.
     package var keepPrevious: Bool {
         get { wantsPrevious.load(ordering: .relaxed) }
         set { wantsPrevious.store(newValue, ordering: .relaxed) }
@@ -131,6 +135,7 @@ package final class Store: @unchecked Sendable {
                 let version = state.index.find(key)?.pointee.live(at: state.current)
                 return version.map { (1, $0.rowBytes) } ?? (0, 0)
             }
+
             guard let span = query.span else { return (0, 0) }
             var tally = RangeTally()
             state.index.count(span, at: ReadPoint(state.current), &tally)
@@ -161,6 +166,7 @@ package final class Store: @unchecked Sendable {
             let last = min(through, state.current)
             guard after < last else { return [] }
             guard after + 1 >= state.tail.first else { return nil }
+
             var result: [RevisionEvents] = []
             var bytes = 0
             var main = after + 1
@@ -187,11 +193,13 @@ package final class Store: @unchecked Sendable {
             state.current = main
             publishedRevision.store(main, ordering: .releasing)
             noteTailSize(state)
+
             let (before, first) = (state.tail.bytes, trimTail(&state))
             let grows = 2 * (before - state.tail.bytes) < footprintBytes || state.tail.bytes > options.tailBytesMax
             return (first, grows ? trimTail(&state) : nil)
         }
-        // Released after the lock, because freeing memory takes time.
+
+        // The trimmed revisions are released after the lock, because freeing memory takes time.
         withExtendedLifetime(outgoing) {}
     }
 
@@ -202,6 +210,7 @@ package final class Store: @unchecked Sendable {
         return state.tail.removeFirst()
     }
 
+    /// Updates `isTailFull`. The lock must be held.
     func noteTailSize(_ state: borrowing StoreState) {
         let deletedBytes = state.deletedBytesAdded - state.deletedBytesPersisted
         let isFull = state.unpersistedBytes - deletedBytes > options.tailBytesMax

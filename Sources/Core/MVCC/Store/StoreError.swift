@@ -1,7 +1,8 @@
 package import MartletPrimitives
 
-/// An error of the store. The first two are answers to a client, and the third asks for another reader. After any
-/// other, the process must stop serving, because the data or the disk cannot be trusted.
+/// An error of the store. `compacted` and `futureRevision` go to the client, and `wouldBlock` asks for another reader.
+/// A commit may be repeated after `noSpace`. After any other error, the process must stop serving, because the data or
+/// the disk cannot be trusted.
 package enum StoreError: Error, Hashable, Sendable {
     /// The requested revision is below the compact revision.
     case compacted(compactRevision: Int64)
@@ -72,6 +73,7 @@ extension StoreError {
                 text += [UInt8(ascii: "\\"), UInt8(ascii: "x"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
             }
         }
+
         return "\"\(String(decoding: text, as: UTF8.self))\"" + (key.count > 200 ? "..." : "")
     }
 }

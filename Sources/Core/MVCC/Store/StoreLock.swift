@@ -45,6 +45,7 @@ struct ThreadOwner: ~Copyable {
     func check(_ what: @autoclosure () -> String) {
         let known = owner.load(ordering: .relaxed)
         if _fastPath(known == Self.current) { return }
+
         invariant(known == 0, "\(what()) is used by a thread that does not own it")
         claim()
     }
@@ -70,6 +71,7 @@ struct PinSet {
         // New plans usually read the newest revision, so search from the end.
         var index = pins.count
         while index > 0, pins[index - 1].revision > revision { index -= 1 }
+
         if index > 0, pins[index - 1].revision == revision {
             pins[index - 1].plans += 1
         } else {

@@ -7,7 +7,7 @@ package import MartletPrimitives
 /// meaningless once the plan is gone.
 package struct MissingRecords: Sendable {
     let rows: [RowReference]
-    /// True if the rows are part of a long answer.
+    /// True if the rows are part of a long response.
     let isScan: Bool
 
     /// The total size of the records.
@@ -38,11 +38,13 @@ extension StoreReader {
     /// Reads records for `RangePlan.supply`, and keeps them in the store's cache.
     package func fetch(_ missing: MissingRecords) throws(StoreError) -> [Bytes] {
         threadOwner.check("a store reader")
+
         var records: [Bytes] = []
         records.reserveCapacity(missing.rows.count)
         try disk.begin()
         defer { disk.end() }
         for row in missing.rows { records.append(Bytes(copying: try stored(row))) }
+
         let bytesMax = store.options.cacheBytesMax
         store.withState { state in
             for (row, record) in zip(missing.rows, records) {
@@ -55,10 +57,13 @@ extension StoreReader {
     /// Makes a plan within this reader's scope, for another thread.
     package func movedPlan(_ make: (StoreReader) throws(StoreError) -> RangePlan) throws(StoreError) -> MovedPlan {
         threadOwner.check("a store reader")
+
+        // The plan gets a reader of its own, which moves with it. That reader borrows the backend only for planning.
         let own = store.makeReader(scope, disk: disk)
         defer { own.disk = RefusingBackendReader() }
+
         var plan = try make(own)
-        // With filters, the search for the first rows can visit the whole range.
+        // The first slice is prepared here, because with filters the search for its rows can visit the whole range.
         _ = plan.prepareSlice(maxBytes: RangeLimits.smallBytes)
         return MovedPlan(plan, of: own)
     }

@@ -32,8 +32,10 @@ extension StoreState {
     mutating func finish(_ compaction: UnhashedCompaction, _ hash: KeyValueHash) {
         // The compaction may have left the queue: it was dropped, or another reader hashed it first.
         guard unhashed.first == compaction else { return }
+
         unhashed.removeFirst()
         history.remove(compaction.previous)
+
         if hashes.count == Self.hashesMax { hashes.removeFirst() }
         hashes.append(hash)
     }
@@ -72,25 +74,28 @@ extension StoreReader {
         threadOwner.check("a store reader")
         let state = takeState()
         defer { giveBack(state) }
+
         while true {
             try hashCompactions()
             var known: KeyValueHash?
             let rule = try store.withState { (shared) throws(StoreError) -> KeepRule? in
                 if revision > 0 { known = shared.hashes.last { $0.hashRevision == revision } }
-                // Another compaction may have come since.
+                // Another compaction may have been applied since `hashCompactions`. The next round hashes it first.
                 if known != nil || !shared.unhashed.isEmpty { return nil }
+
                 let asked = try resolveRevision(revision, shared)
                 // A pin of the compact revision protects everything above it, and everything that is visible at it.
                 state.pointee.point = ReadPoint(max(shared.compact, 0))
                 pin(&state.pointee)
                 return KeepRule(compact: shared.compact, revision: asked, keepsAny: false)
             }
+
             if let known { return known }
             if let rule { return try hash(rule) }
         }
     }
 
-    /// Hashes the compactions that have no hash yet. HashKV answers with these hashes from then on, and the compacted
+    /// Hashes the compactions that have no hash yet. HashKV responds with these hashes from then on, and the compacted
     /// records may be removed. Reads the whole store for each compaction.
     package func hashCompactions() throws(StoreError) {
         threadOwner.check("a store reader")
@@ -104,11 +109,14 @@ extension StoreReader {
     private func hash(_ asked: KeepRule) throws(StoreError) -> KeyValueHash {
         var rule = asked
         rule.keepsAny = hasKeys(at: rule.revision)
+
+        // Revisions move from the tail to the backend meanwhile, so the two are read in turns until none is missing.
         var hasher = EtcdHasher()
         var next = Revision(main: 0, sub: 0)
         repeat {
             while try hashStored(&hasher, &next, rule) {}
         } while !hashTail(&hasher, &next, rule)
+
         return KeyValueHash(hash: hasher.value, compactRevision: rule.compact, hashRevision: rule.revision)
     }
 
@@ -116,6 +124,7 @@ extension StoreReader {
     /// entries in key order, except the store's own. Source: docs/internals/etcd-behaviour.md, section 1.5.
     package func hash() throws(StoreError) -> UInt32 {
         var value = try hashKV(revision: 0).hash
+
         try disk.begin()
         defer { disk.end() }
         for (key, content) in try disk.allMeta() where !Store.isOwnMeta(key) {
@@ -130,6 +139,7 @@ extension StoreReader {
         defer { giveBack(state) }
         state.pointee.point = ReadPoint(revision)
         state.pointee.setSpan(KeySpan(start: UnsafeRawBufferPointer(start: nil, count: 0), end: nil))
+
         return !walk(&state.pointee) { (_, entry, _) in entry.pointee.live(at: revision) == nil }
     }
 
@@ -142,6 +152,7 @@ extension StoreReader {
         let end = min(persisted, rule.revision)
         try disk.begin()
         defer { disk.end() }
+
         var left = 4096
         var stored = try disk.seek(next)
         while let record = stored, record.revision.main <= end {
@@ -150,11 +161,13 @@ extension StoreReader {
                 return true
             }
             left -= 1
+
             if try counts(record, rule) {
                 hasher.add(record.revision, isTombstone: record.isTombstone, record.bytes)
             }
             stored = try disk.next()
         }
+
         next = max(next, Revision(main: end + 1, sub: 0))
         return false
     }
@@ -186,6 +199,7 @@ extension StoreReader {
 
     private func counts(_ record: StoredRecord, _ rule: KeepRule) throws(StoreError) -> Bool {
         if record.revision.main > rule.compact { return true }
+
         let version = KeyVersion.tombstone(
             main: record.revision.main, sub: record.revision.sub, recordBytes: record.bytes.count)
         let key = try KeyValueView.decode(record.bytes, at: version).key

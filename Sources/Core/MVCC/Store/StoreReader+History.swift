@@ -3,8 +3,8 @@ import MartletWire
 
 extension StoreReader {
     /// Reads the events after revision `after` from the backend, in order, for a watcher that is behind the tail. Stops
-    /// after `maxRevisions` revisions or `maxBytes` bytes, but returns at least one revision. Also stops inside a revision
-    /// when it has read more than `maxEvents` of its events: read that one with `historySlice`.
+    /// after `maxRevisions` revisions or `maxBytes` bytes, but returns at least one revision. Also stops inside a
+    /// revision when it has read more than `maxEvents` of its events: read that revision with `historySlice`.
     ///
     /// No event is missing up to the returned revision `through`. It can be higher than that of the last event, because
     /// compaction leaves gaps. If it equals the persisted revision, continue in the tail.
@@ -18,10 +18,12 @@ extension StoreReader {
         let persisted = store.withState { $0.persisted }
         try disk.begin()
         defer { disk.end() }
+
         // Read the compact revision after the image was opened. It then covers every compaction that removed records
         // from the image.
         let compact = store.withState { $0.compact }
         if after + 1 < compact { throw .compacted(compactRevision: compact) }
+
         var found = try readHistory(after: after, through: persisted, maxRevisions, maxBytes, maxEvents)
         if wantPrevious { try addPrevious(&found.events, compact: compact) }
         return found
@@ -34,11 +36,16 @@ extension StoreReader {
         try disk.begin()
         defer { disk.end() }
         guard main >= store.withState({ $0.compact }) else { return nil }
+
         var events: [Event] = []
         var stored = try disk.seek(Revision(main: main, sub: sub))
         while let record = stored, record.revision.main == main {
             if events.count == maxEvents { return (events, record.revision.sub) }
-            do throws(StoreError) { events.append(try Event(record)) } catch { throw error.located(store.backend.path) }
+            do throws(StoreError) {
+                events.append(try Event(record))
+            } catch {
+                throw error.located(store.backend.path)
+            }
             stored = try disk.next()
         }
         return (events, nil)
@@ -55,9 +62,15 @@ extension StoreReader {
             if isNext, result.count >= maxRevisions || (bytes >= maxBytes && !result.isEmpty) {
                 return (result, result[result.count - 1].main)
             }
+
             let event: Event
-            do throws(StoreError) { event = try Event(record) } catch { throw error.located(store.backend.path) }
+            do throws(StoreError) {
+                event = try Event(record)
+            } catch {
+                throw error.located(store.backend.path)
+            }
             bytes += event.footprintBytes
+
             if isNext {
                 result.append(RevisionEvents(main: record.revision.main, events: [event]))
             } else {
@@ -80,6 +93,7 @@ extension StoreReader {
         for outer in history.indices {
             let before = history[outer].main - 1
             if before < compact { continue }
+
             for inner in history[outer].encoded.indices {
                 let event = history[outer].encoded[inner]
                 let place = store.withState { state in event.withKey { findPrevious($0, at: before, state) } }
@@ -115,18 +129,22 @@ extension StoreReader {
         threadOwner.check("a store reader")
         try disk.begin()
         defer { disk.end() }
+
         let start = after.map { Revision(main: $0.main, sub: $0.sub + 1) } ?? Revision(main: 0, sub: 0)
         var stored = try disk.seek(start)
         var records = 0
         var bytes = 0
         var last: Revision?
+
         while let record = stored {
             if records >= maxRecords || bytes >= maxBytes { return last ?? after }
+
             let version = KeyVersion.tombstone(
                 main: record.revision.main, sub: record.revision.sub, recordBytes: record.bytes.count)
             do throws(StoreError) { _ = try KeyValueView.decode(record.bytes, at: version) } catch {
                 throw error.located(store.backend.path)
             }
+
             last = record.revision
             records += 1
             bytes += record.bytes.count

@@ -56,19 +56,24 @@ extension StoreReader {
     private func prepareNatural(_ state: inout RangeState, maxBytes: Int) {
         let point = state.point
         let (filter, needsNumbers) = (state.filter, state.needsNumbers)
+
         let isFinished = walk(&state) { (state, entry, shared) in
             if state.rowsLeft == 0 { return false }
             guard let version = entry.pointee.live(at: point, needsNumbers: needsNumbers), filter.passes(version) else {
                 return true
             }
+
+            // A slice takes its first row even if that row exceeds `maxBytes`.
             let bytes =
                 state.keysOnly
                 ? KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version) : version.rowBytes
             if state.sliceBytes > 0, state.sliceBytes + bytes > maxBytes { return false }
+
             append(entry, version, to: &state, shared)
             state.rowsLeft -= 1
             return true
         }
+
         if isFinished || state.rowsLeft == 0 { state.mode = .done }
     }
 
@@ -83,6 +88,7 @@ extension StoreReader {
                         isFull = true
                         return
                     }
+
                     state.rows.append(
                         RowReference(
                             record: recordInMemory(row.version, shared), main: row.version.main,
@@ -93,6 +99,7 @@ extension StoreReader {
                 }
             }
         }
+
         if state.sortedNext == state.sorted.count { state.mode = .done }
     }
 
@@ -107,6 +114,7 @@ extension StoreReader {
     private func writeRows(_ state: borrowing RangeState, to writer: inout ProtoWriter) throws(StoreError) {
         var isImageOpen = false
         defer { if isImageOpen { disk.end() } }
+
         for index in state.rows.indices {
             if let record = state.rows[index].record {
                 try record.withUnsafeBytes { (bytes) throws(StoreError) in
@@ -129,7 +137,8 @@ extension StoreReader {
         to writer: inout ProtoWriter
     ) throws(StoreError) {
         if !state.keysOnly { return writer.message(state.rowField, record) }
-        // Only sorted answers get here. Their rows are not in the order of the index, so the keys come from the
+
+        // Only sorted responses get here. Their rows are not in the order of the index, so the keys come from the
         // records.
         let version = KeyVersion.tombstone(main: revision.main, sub: revision.sub, recordBytes: record.count)
         let view = try KeyValueView.decode(record, at: version)

@@ -11,20 +11,24 @@ extension StoreReader {
         // key, one more than the limit.
         let fetchMax = query.order == .none && !query.hasFilters && limit < Int.max ? limit + 1 : Int.max
         collectRows(query, &state, fetchMax: fetchMax)
+
         if query.target == .value {
             let bytes = state.sorted.reduce(0) { $0 + Int($1.version.recordBytes) }
             if scope == .brief, bytes > ReaderScope.briefBytesMax { throw .wouldBlock(needed: .memory) }
             try sortByValue(&state, descending: query.order == .descend)
         } else if query.order == .descend {
+            // Rows with equal sort keys stay in ascending key order.
             state.sorted.sort { ($1.key, $0.order) < ($0.key, $1.order) }
         } else {
             state.sorted.sort { ($0.key, $0.order) < ($1.key, $1.order) }
         }
+
         summary.more = state.sorted.count > limit
         if summary.more { state.sorted.removeLast(state.sorted.count - limit) }
         summary.rowCount = state.sorted.count
         summary.rowBytes = 0
         for row in state.sorted { summary.rowBytes += row.rowBytes }
+
         state.mode = .sorted
         state.sortedNext = 0
     }
@@ -34,9 +38,11 @@ extension StoreReader {
         let filter = state.filter
         let keysOnly = state.keysOnly
         let target = query.target
+
         walk(&state) { (state, entry, _) in
             guard let version = entry.pointee.live(at: point), filter.passes(version) else { return true }
             if state.sorted.count == fetchMax { return false }
+
             let key =
                 switch target {
                 case .version: version.version
@@ -44,6 +50,7 @@ extension StoreReader {
                 case .mod: version.main
                 case .key, .value: Int64(0)
                 }
+
             let bytes =
                 keysOnly ? KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version) : version.rowBytes
             state.sorted.append(
@@ -67,12 +74,14 @@ extension StoreReader {
             values.append(
                 try record.withUnsafeBytes { (bytes) throws(StoreError) in try value(bytes, &state, index) })
         }
+
         if values.contains(where: { $0 == nil }) { try disk.begin() }
         defer { disk.end() }
         for index in state.sorted.indices where values[index] == nil {
             let version = state.sorted[index].version
             values[index] = try value(try stored(Revision(main: version.main, sub: version.sub)).bytes, &state, index)
         }
+
         state.sorted.sort { a, b in
             guard let x = values[a.order], let y = values[b.order], x != y else { return a.order < b.order }
             return descending ? y < x : x < y

@@ -45,7 +45,12 @@ package final class StoreReader: @unchecked Sendable {
     func giveBack(_ state: UnsafeMutablePointer<RangeState>) {
         threadOwner.check("a store reader")
         if state.pointee.isPinned { unpin(&state.pointee) }
-        if idle.count < Self.idleMax, state.pointee.reset() { idle.append(state) } else { Self.free(state) }
+
+        if idle.count < Self.idleMax, state.pointee.reset() {
+            idle.append(state)
+        } else {
+            Self.free(state)
+        }
     }
 
     private static func free(_ state: UnsafeMutablePointer<RangeState>) {

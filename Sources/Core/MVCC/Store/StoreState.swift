@@ -74,8 +74,9 @@ enum SweepItem {
 
 /// The results of many sweep steps, which the backend thread hands to batches in revision order.
 ///
-/// The sweep goes through keys, so its removals are spread over the file. In revision order they share pages. That order
-/// also lets a batch end anywhere: a tombstone goes after the older versions of its key, so no crash brings the key back.
+/// The sweep runs in key order, so its removals are spread over the file. In revision order they share pages. That
+/// order also lets a batch end anywhere: a tombstone is removed after the older versions of its key, so no crash brings
+/// the key back.
 struct SortedRemovals {
     var revisions: ArraySlice<Revision> = []
     /// The compact revision whose sweep is complete once all of `revisions` are removed.
@@ -90,13 +91,17 @@ struct StoreState: ~Copyable {
     var cache = RecordCache()
     /// The result of the last `Store.measureBackend`.
     var backendSizes = BackendSizes(fileBytes: 0, inUseBytes: 0)
+
     /// The revision that readers see.
     var current: Int64
+    /// Reads below this revision are refused; -1 before the first compaction.
     var compact: Int64 = -1
     /// The compact revision that is persisted. Nothing above it is removed, because a store must refuse reads of
     /// missing revisions after a restart, too.
     var persistedCompact: Int64 = -1
+    /// The last compact revision whose removals have all been queued for the backend.
     var swept: Int64 = -1
+    /// All revisions up to this one are in the backend.
     var persisted: Int64
     var persistedIndex = LogIndex.zero
     var appliedIndex = LogIndex.zero
@@ -118,6 +123,7 @@ struct StoreState: ~Copyable {
     /// The parts of `tailBytesAdded` and `tailBytesPersisted` that belong to deletions.
     var deletedBytesAdded = 0
     var deletedBytesPersisted = 0
+
     var sweepItems = Deque<SweepItem>()
     var pendingDeletions = 0
     var pins: [PinSlot] = []

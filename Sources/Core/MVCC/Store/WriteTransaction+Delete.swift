@@ -19,10 +19,13 @@ extension WriteTransaction {
             addTombstone(store.state.pointee.index.locate(key, &store.applier.pointee.path), &tombstones)
             return try stage(tombstones)
         }
+
+        // Counting first tells whether the deletion is large, and where it stops.
         guard let span = RangeQuery(key: key, end: end).span else { return DeleteResult() }
         var tally = RangeTally()
         store.state.pointee.index.count(span, at: ReadPoint(.max), &tally)
         var tombstones = makeTombstones(expecting: tally.keys)
+
         let applier = store.applier
         _ = store.state.pointee.index.locate(key, &applier.pointee.path)
         while tombstones.keys.count < tally.keys {
@@ -43,6 +46,7 @@ extension WriteTransaction {
                 addTombstone(state.pointee.index.locateNearby(key, &applier.pointee.path), &tombstones)
             }
         }
+
         _ = try stage(tombstones)
     }
 
@@ -69,12 +73,14 @@ extension WriteTransaction {
     private mutating func stage(_ tombstones: Tombstones) throws(StoreError) -> DeleteResult {
         let keys = tombstones.keys
         if keys.isEmpty { return DeleteResult() }
+
         if tombstones.isLarge {
             let deletion = LargeDeletion(tombstones)
             store.applier.pointee.stage(deletion, main: revision)
             return DeleteResult(
                 deleted: keys.count, leased: tombstones.hasLease ? DeletedKeys(deletion) : DeletedKeys())
         }
+
         var leased: [UnsafeRawBufferPointer] = []
         for start in stride(from: 0, to: keys.count, by: Event.groupMax) {
             let first = Revision(main: revision, sub: tombstones.first.sub + UInt32(start))

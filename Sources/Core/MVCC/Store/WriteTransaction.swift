@@ -39,6 +39,7 @@ package struct WriteTransaction: ~Copyable {
         _ key: UnsafeRawBufferPointer, _ body: (KeyValueView?) -> R
     ) throws(StoreError) -> R {
         guard let version = store.state.pointee.index.find(key)?.pointee.live(at: revision) else { return body(nil) }
+
         guard let record = recordInMemory(version) else {
             return body(try KeyValueView.decode(try stored(version).bytes, at: version))
         }
@@ -76,6 +77,7 @@ package struct WriteTransaction: ~Copyable {
         let old = entry?.pointee.live(at: revision)
         entry?.pointee.prefetchForPush()
         let previous = old.flatMap { previousForWatchers($0) }
+
         let at = Revision(main: revision, sub: UInt32(applier.pointee.staged.count))
         let number = (old?.version ?? 0) + 1
         let created = old?.createRevision ?? revision
@@ -84,6 +86,7 @@ package struct WriteTransaction: ~Copyable {
         let version = KeyVersion(
             main: revision, sub: at.sub, createRevision: created, version: number, hasLease: lease != .none,
             recordBytes: event.recordCount)
+
         store.withState { $0.index.add(version, key, isPresent: entry != nil, &applier.pointee.path) }
         applier.pointee.stage(event)
         return old.map { CurrentVersion($0) }

@@ -137,6 +137,7 @@ extension Event {
             for key in keys { writeDeleted(key.bytes, main: first.main, to: &writer) }
             writer.finish()
         }
+
         var (at, start) = (first, 0)
         return keys.map { key in
             let event = delete(keyCount: key.count, at: at, start: start, of: records)
@@ -154,7 +155,9 @@ extension Event {
         } catch {
             throw .corrupted(revision: stored.revision, detail: "not a KeyValue: \(error)")
         }
+
         if stored.isTombstone {
+            // A stored tombstone contains only the key, but watchers also get the mod revision.
             let main = stored.revision.main
             let record = Bytes(count: Self.deletedCount(keyCount: view.key.count, main: main)) { buffer in
                 var writer = ProtoWriter(buffer)

@@ -41,6 +41,8 @@ final class LargeDeletion: @unchecked Sendable {
     /// Makes the deletion independent of the index. Backend thread, or the thread that frees the store.
     func copyKeys() {
         guard copies.isEmpty else { return }
+
+        // The mutex is released after each group, so that readers of the keys do not wait for the whole copy.
         for start in stride(from: 0, to: subs.count, by: Event.groupMax) {
             let group = start..<min(start + Event.groupMax, subs.count)
             keys.withLock { keys in
@@ -48,6 +50,7 @@ final class LargeDeletion: @unchecked Sendable {
                 let bytes = group.reduce(0) { $0 + keys[$1].blockBytes }
                 var next = UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 8)
                 copies.append(next)
+
                 for index in group {
                     keys[index] = KeyReference(copying: keys[index].bytes, to: next)
                     next += keys[index].blockBytes

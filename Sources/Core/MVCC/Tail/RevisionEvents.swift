@@ -18,7 +18,7 @@ package struct RevisionEvents: Sendable, Equatable {
     /// The number of events.
     package var count: Int { encoded.count + deletedCount(before: .max) }
 
-    /// All events. Use `slice` if there are many: those of a large deletion are made anew for each call.
+    /// All events. Use `slice` if there are many, because each call encodes the events of large deletions again.
     package var events: [Event] { deletions == nil ? encoded : slice(from: 0, maxEvents: .max).events }
 
     /// Up to `maxEvents` events from a sub revision on.
@@ -27,6 +27,7 @@ package struct RevisionEvents: Sendable, Equatable {
         let end = next + min(maxEvents, count - next)
         var events: [Event] = []
         events.reserveCapacity(end - next)
+
         while next < end {
             let deletion = deletions?.first { $0.subs.upperBound > next }
             if let deletion, deletion.subs.contains(next) {
@@ -37,6 +38,7 @@ package struct RevisionEvents: Sendable, Equatable {
             }
             next = Int(sub) + events.count
         }
+
         return (events, end < count ? UInt32(end) : nil)
     }
 
