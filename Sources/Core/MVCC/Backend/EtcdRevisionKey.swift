@@ -20,10 +20,14 @@ package enum EtcdRevisionKey {
 
     /// Returns nil if the bytes are not such a key.
     package static func read(_ key: UnsafeRawBufferPointer) -> (revision: Revision, isTombstone: Bool)? {
-        guard key.count == 17 || key.count == 18 && key[17] == UInt8(ascii: "t"), key[8] == UInt8(ascii: "_"),
-            let sub = UInt32(exactly: Int64(bigEndian: key.loadUnaligned(fromByteOffset: 9, as: Int64.self)))
-        else { return nil }
+        let isPut = key.count == 17
+        let isTombstone = key.count == 18 && key[17] == UInt8(ascii: "t")
+        guard isPut || isTombstone, key[8] == UInt8(ascii: "_") else { return nil }
+
+        let storedSub = Int64(bigEndian: key.loadUnaligned(fromByteOffset: 9, as: Int64.self))
+        guard let sub = UInt32(exactly: storedSub) else { return nil }
+
         let main = Int64(bigEndian: key.loadUnaligned(as: Int64.self))
-        return main > 0 ? (Revision(main: main, sub: sub), key.count == 18) : nil
+        return main > 0 ? (Revision(main: main, sub: sub), isTombstone) : nil
     }
 }

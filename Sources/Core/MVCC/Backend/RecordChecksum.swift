@@ -39,7 +39,8 @@ package enum RecordChecksum {
     /// Continues `hash` over the checksums of the tombstones of `keys`, which have consecutive revisions. Does not
     /// encode their records.
     static func chain(_ hash: UInt32, tombstonesOf keys: [KeyReference], from first: Revision) -> UInt32 {
-        let (groupMax, lookAhead) = (64, 32)
+        let groupMax = 64
+        let lookAhead = 32
         let sums = UnsafeMutablePointer<UInt32>.allocate(capacity: groupMax)
         defer { sums.deallocate() }
 

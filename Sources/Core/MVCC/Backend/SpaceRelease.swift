@@ -92,8 +92,8 @@ package struct PageSet: Sendable {
         while index < words.count {
             let found = (isMember ? words[index] : ~words[index]) & mask
             if found != 0 {
-                let place = index << 6 + found.trailingZeroBitCount
-                return place < limit ? place : nil
+                let candidate = index << 6 + found.trailingZeroBitCount
+                return candidate < limit ? candidate : nil
             }
 
             mask = .max

@@ -51,8 +51,9 @@ package final class Catalog: Sendable {
 
     /// Changes the catalog for a batch. Returns whether records are left for later commits to list.
     package func update(for batch: PersistBatch, in tables: inout some CatalogTransaction) throws(StoreError) -> Bool {
-        let isRight = isWrong.load(ordering: .relaxed) ? false : try remove(batch.deletions, &tables)
-        if !isRight { try tables.removeAllBlocks() }
+        // A wrong catalog is discarded, and `extend` then lists the records again from the first one.
+        let isUsable = isWrong.load(ordering: .relaxed) ? false : try remove(batch.deletions, &tables)
+        if !isUsable { try tables.removeAllBlocks() }
 
         return try extend(for: batch, &tables)
     }
@@ -70,7 +71,8 @@ package final class Catalog: Sendable {
                 }
             }
 
-            guard isSound, next == revisions.count || revisions[next] > block.last else { return false }
+            let hasFoundAll = next == revisions.count || revisions[next] > block.last
+            guard isSound, hasFoundAll else { return false }
             try tables.setBlock(block.last, builder.finish(last: block.last))
         }
         return true
@@ -81,16 +83,20 @@ package final class Catalog: Sendable {
         let firstNew =
             batch.revisions.first.map { Revision(main: $0.main) } ?? batch.imageRecords.first?.revision ?? .end
         var last = try tables.lastListed() ?? Revision(main: 0)
-        var (writesLeft, readsLeft) = (batch.extendsCatalog ? Self.writtenBytesMax : 0, Self.readBytesMax)
+        var writesLeft = batch.extendsCatalog ? Self.writtenBytesMax : 0
+        var readsLeft = Self.readBytesMax
         var builder = CatalogBlockBuilder()
         var blocks: [(last: Revision, bytes: Bytes?)] = []
         var hasMore = false
 
         try tables.scanRecords(from: last.successor) { record in
             let isOld = record.revision < firstNew
-            hasMore = writesLeft <= 0 || isOld && readsLeft <= 0
+            hasMore = writesLeft <= 0 || (isOld && readsLeft <= 0)
+            if hasMore { return false }
+
             // The catalog ends before a damaged record. The background check or the next start reports the record.
-            guard !hasMore, !isOld || record.isSound, let entry = try? CatalogEntry(record) else { return false }
+            let isTrusted = !isOld || record.isSound
+            guard isTrusted, let entry = try? CatalogEntry(record) else { return false }
             if isOld { readsLeft -= record.bytes.count + 256 }
 
             if !builder.hasRoom(for: entry) {

@@ -14,13 +14,13 @@ struct CatalogEntry {
     @inline(__always)
     init(_ stored: StoredRecord) throws(StoreError) {
         let at = stored.revision
-        let tombstone = KeyVersion.tombstone(main: at.main, sub: at.sub, recordBytes: stored.bytes.count)
-        let view = try KeyValueView.decode(stored.bytes, at: tombstone)
+        let view = try KeyValueView.decode(stored.bytes, at: at)
         if view.key.count == 0 { throw .corrupted(revision: at, detail: "no key") }
         key = view.key
 
         if stored.isTombstone {
-            (version, lease) = (tombstone, .none)
+            version = .tombstone(main: at.main, sub: at.sub, recordBytes: stored.bytes.count)
+            lease = .none
             return
         }
 
@@ -37,9 +37,14 @@ struct CatalogEntry {
     @inline(__always)
     init(from reader: inout FieldReader) {
         key = reader.bytes()
-        let (main, sub, recordBytes, number) = (reader.number(), reader.number(), reader.number(), reader.number())
-        let created = number == 0 ? 0 : main &- reader.number()
-        lease = number == 0 ? .none : LeaseID(reader.number())
+        let main = reader.number()
+        let sub = reader.number()
+        let recordBytes = reader.number()
+        let number = reader.number()
+
+        let isTombstone = number == 0
+        let created = isTombstone ? 0 : main &- reader.number()
+        lease = isTombstone ? .none : LeaseID(reader.number())
 
         version = KeyVersion(
             main: main, sub: UInt32(sub), createRevision: created, version: number, hasLease: lease != .none,
@@ -82,7 +87,10 @@ package struct CatalogBlock {
     /// The number of entries in a range; nil if the block is damaged.
     package func count(in range: Range<Revision>) -> Int? {
         var count = 0
-        return visit { entry, _ in if range.contains(entry.version.revision) { count += 1 } } ? count : nil
+        let isSound = visit { entry, _ in
+            if range.contains(entry.version.revision) { count += 1 }
+        }
+        return isSound ? count : nil
     }
 
     /// Passes each entry and its address to `body`. Returns false instead if the block is damaged.

@@ -33,7 +33,8 @@ struct FieldReader {
 
     @inline(__always)
     mutating func number() -> Int64 {
-        var (value, shift): (Int64, Int64) = (0, 0)
+        var value: Int64 = 0
+        var shift: Int64 = 0
         while true {
             let byte = position.load(as: UInt8.self)
             position += 1

@@ -33,7 +33,8 @@ extension CatalogBlock {
     /// The block's entries; nil if it is damaged.
     package var records: [ListedRecord]? {
         var records: [ListedRecord] = []
-        return visit { entry, _ in records.append(ListedRecord(entry)) } ? records : nil
+        let isSound = visit { entry, _ in records.append(ListedRecord(entry)) }
+        return isSound ? records : nil
     }
 }
 

@@ -172,7 +172,8 @@ extension UnsafeMutablePointer<IndexNode> {
         }
         if low == end || heads[low] != wanted { return (low, false) }
 
-        if key.count <= prefix + 8, keyCount(low) == key.count { return (low, true) }
+        let endsWithinHead = key.count <= prefix + 8
+        if endsWithinHead, keyCount(low) == key.count { return (low, true) }
         return lowerBoundAmongEqualHeads(key, from: low, prefix: prefix, head: wanted)
     }
 

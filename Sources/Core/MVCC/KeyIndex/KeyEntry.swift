@@ -45,7 +45,8 @@ struct KeyEntry {
     @inline(__always)
     init(copying key: UnsafeRawBufferPointer, _ version: KeyVersion, _ pool: inout IndexPool) {
         self.key = KeyReference(copying: key, to: pool.allocate(KeyReference.blockBytes(key.count)))
-        setLatest(version, annex: Self.packed(version) == nil ? Self.append(version, to: nil, &pool) : nil)
+        let needsAnnex = Self.packed(version) == nil
+        setLatest(version, annex: needsAnnex ? Self.append(version, to: nil, &pool) : nil)
     }
 
     /// Passes the blocks that the entry owns, and their sizes, to `deallocate`.
@@ -81,12 +82,18 @@ struct KeyEntry {
     @inline(__always)
     private var unpacked: KeyVersion {
         let numbers = Int64(bits >> Self.flagWidth)
-        return latest(
-            createRevision: main - numbers >> Self.versionWidth, version: numbers & (1 << Self.versionWidth - 1))
+        let age = numbers >> Self.versionWidth
+        let version = numbers & ((1 << Self.versionWidth) - 1)
+        return latest(createRevision: main - age, version: version)
     }
 
     /// The number of versions before `latest`.
-    var historyCount: Int { annex.map { $0.pointee.count + (isDeleted ? 1 : 0) } ?? (isFolded ? 1 : 0) }
+    var historyCount: Int {
+        guard let annex else { return isFolded ? 1 : 0 }
+
+        // The annex does not store the tombstone of a deleted key, so its `last` then belongs to the history.
+        return annex.pointee.count + (isDeleted ? 1 : 0)
+    }
 
     /// A version before `latest`. The oldest has index 0.
     @inline(__always)
@@ -140,21 +147,28 @@ struct KeyEntry {
         guard bits & (Self.annexFlag | Self.tombstoneFlag) == 0 else { return false }
 
         let put = unpacked
-        let (distance, age) = (tombstone.main &- put.main, put.main &- put.createRevision)
-        guard distance >> 27 == 0, age >> 23 == 0, put.version >> 10 == 0, put.recordBytes >> 22 == 0,
-            put.sub >> 10 == 0, tombstone.recordBytes == tombstoneBytes
-        else { return false }
+        let distance = tombstone.main &- put.main
+        let age = put.main &- put.createRevision
+        let fitsBits = distance >> 27 == 0 && age >> 23 == 0 && put.version >> 10 == 0
+        guard fitsBits else { return false }
+
+        // The put takes over `recordBytes`, so the size of the tombstone must follow from the key.
+        let fitsRecordBytes = put.recordBytes >> 22 == 0 && put.sub >> 10 == 0
+        guard fitsRecordBytes, tombstone.recordBytes == tombstoneBytes else { return false }
 
         let fields: Int64 = distance << 34 | age << 11 | put.version << 1 | (put.hasLease ? 1 : 0)
         bits = UInt(fields) << Self.flagWidth | Self.tombstoneFlag
-        (main, sub, recordBytes) = (tombstone.main, tombstone.sub, put.recordBytes << 10 | put.sub)
+        main = tombstone.main
+        sub = tombstone.sub
+        recordBytes = put.recordBytes << 10 | put.sub
         return true
     }
 
     /// The put of a folded entry.
     private var unfolded: KeyVersion {
         let fields = Int64(bits >> Self.flagWidth)
-        let (written, age) = (main - fields >> 34, fields >> 11 & 0x7f_ffff)
+        let written = main - (fields >> 34)
+        let age = (fields >> 11) & 0x7f_ffff
         return KeyVersion(
             main: written, sub: recordBytes & 0x3ff, createRevision: written - age, version: fields >> 1 & 0x3ff,
             hasLease: fields & 1 != 0, recordBytes: Int(recordBytes >> 10))
@@ -165,11 +179,16 @@ struct KeyEntry {
     /// Sets the newest version. `annex` may be nil only if there is no history and the numbers fit.
     @inline(__always)
     private mutating func setLatest(_ version: KeyVersion, annex: UnsafeMutablePointer<Annex>?) {
-        (main, sub, recordBytes) = (version.main, version.sub, version.recordBytes)
+        main = version.main
+        sub = version.sub
+        recordBytes = version.recordBytes
 
         bits = (version.hasLease ? Self.leaseFlag : 0) | (version.isTombstone ? Self.tombstoneFlag : 0)
-        guard let annex else { return bits |= Self.packed(version).unsafelyUnwrapped }
-        bits |= UInt(bitPattern: annex) | Self.annexFlag
+        if let annex {
+            bits |= UInt(bitPattern: annex) | Self.annexFlag
+        } else {
+            bits |= Self.packed(version).unsafelyUnwrapped
+        }
     }
 
     /// Prefetches the annex, to avoid a cache miss when it is used.
@@ -240,7 +259,8 @@ struct KeyEntry {
     private static func resize(
         _ old: UnsafeMutablePointer<Annex>, to count: Int, dropping dropped: Int, _ pool: inout IndexPool
     ) -> UnsafeMutablePointer<Annex> {
-        let (oldBytes, newBytes) = (Annex.byteCount(old.pointee.count), Annex.byteCount(count))
+        let oldBytes = Annex.byteCount(old.pointee.count)
+        let newBytes = Annex.byteCount(count)
         let new = newBytes == oldBytes ? old : pool.allocate(newBytes).initializeMemory(as: Annex.self, to: old.pointee)
 
         if new != old || dropped > 0 {
@@ -271,7 +291,8 @@ struct KeyEntry {
     @inline(__always)
     func live(at point: ReadPoint, needsNumbers: Bool = true) -> KeyVersion? {
         if _fastPath(point.sees(revision)) {
-            return isDeleted ? nil : needsNumbers ? latest : latest(createRevision: main, version: 1)
+            if isDeleted { return nil }
+            return needsNumbers ? latest : latest(createRevision: main, version: 1)
         }
 
         guard let version = newestOfHistory(at: point), !version.isTombstone else { return nil }

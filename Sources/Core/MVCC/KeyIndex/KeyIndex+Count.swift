@@ -34,9 +34,9 @@ extension KeyIndex {
     func count(_ span: KeySpan, at point: ReadPoint, _ tally: inout RangeTally) {
         tally.resume = nil
 
-        if span.start.count == 0, span.end == nil, totals.newest <= point.wholeRevision,
-            totals.liveKeys <= tally.rowsLeft
-        {
+        let coversAllKeys = span.start.count == 0 && span.end == nil
+        let totalsApply = coversAllKeys && totals.newest <= point.wholeRevision
+        if totalsApply, totals.liveKeys <= tally.rowsLeft {
             take(totals, &tally)
             return
         }
@@ -68,9 +68,10 @@ extension KeyIndex {
             let upper = index == last ? to : nil
             let sums = node.totals + index
 
-            if lower == nil, upper == nil, sums.pointee.newest <= point.wholeRevision,
-                tally.rowsLeft == 0 || sums.pointee.liveKeys <= tally.rowsLeft
-            {
+            // Totals cannot tell the size of only some rows, so the limit must not fall inside the subtree.
+            let isWithinSpan = lower == nil && upper == nil
+            let totalsApply = isWithinSpan && sums.pointee.newest <= point.wholeRevision
+            if totalsApply, tally.rowsLeft == 0 || sums.pointee.liveKeys <= tally.rowsLeft {
                 take(sums.pointee, &tally)
             } else {
                 count(node.children[index], from: lower, to: upper, at: point, &tally)

@@ -28,8 +28,11 @@ extension KeyIndex {
             for index in path.leafIndex..<leaf.count { leaf.entries[index].prefetchAnnex() }
         }
 
-        let (main, firstSub) = (tombstones.first.main, tombstones.first.sub + UInt32(tombstones.keys.count))
-        var (count, storedBytes, rowBytes) = (0, 0, 0)
+        let main = tombstones.first.main
+        let firstSub = tombstones.first.sub + UInt32(tombstones.keys.count)
+        var count = 0
+        var storedBytes = 0
+        var rowBytes = 0
 
         // One append for the whole leaf keeps calls out of the loop.
         withUnsafeTemporaryAllocation(of: KeyReference.self, capacity: IndexNode.capacity) { keys in

@@ -60,6 +60,7 @@ extension KeyIndex {
             }
         }
 
-        (root, totals) = (level[0].node, level[0].totals)
+        root = level[0].node
+        totals = level[0].totals
     }
 }

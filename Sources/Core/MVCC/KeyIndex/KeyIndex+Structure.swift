@@ -37,8 +37,10 @@ extension KeyIndex {
         let count = room(other) / 2
         guard count >= 2 else { return false }
 
-        let (leaf, neighbour) = (path.leaf, parent.children[other])
-        let moved = other < index ? 0..<count : leaf.count - count..<leaf.count
+        let leaf = path.leaf
+        let neighbour = parent.children[other]
+        let movesLeft = other < index
+        let moved = movesLeft ? 0..<count : (leaf.count - count)..<leaf.count
         for position in moved {
             leaf.entries[position].key.prefetch()
             leaf.entries[position].prefetchAnnex()
@@ -48,7 +50,7 @@ extension KeyIndex {
             parent.totals[index].add(leaf.entries[position], sign: -1)
             parent.totals[other].add(leaf.entries[position], sign: 1)
         }
-        move(moved, of: leaf, to: other < index ? neighbour.count : 0, of: neighbour)
+        move(moved, of: leaf, to: movesLeft ? neighbour.count : 0, of: neighbour)
 
         // The border between the two leaves has moved, so they need a new separator.
         let right = max(index, other)
@@ -82,9 +84,9 @@ extension KeyIndex {
         if level == 0 {
             let top = pool.makeNode(level: root.pointee.level + 1)
             top.count = 1
-            (top.separators).initialize(to: IndexSeparator())
-            (top.children).initialize(to: root)
-            (top.totals).initialize(to: totals)
+            top.separators.initialize(to: IndexSeparator())
+            top.children.initialize(to: root)
+            top.totals.initialize(to: totals)
             split(childAt: 0, of: top, insertionIndex: path[0].index)
             root = top
         } else {

@@ -77,8 +77,9 @@ extension KeyIndex {
         } else {
             let visible = entry.pointee.historyCount(at: ReadPoint(revision))
             if visible == 0 { return false }
-            let kept = entry.pointee.older(visible - 1)
-            dropped = kept.isTombstone && kept.main < revision ? visible : visible - 1
+            let newestVisible = entry.pointee.older(visible - 1)
+            let isObsolete = newestVisible.isTombstone && newestVisible.main < revision
+            dropped = isObsolete ? visible : visible - 1
         }
 
         if dropped > 0 {

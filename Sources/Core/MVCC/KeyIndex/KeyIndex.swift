@@ -137,7 +137,10 @@ struct IndexPath: ~Copyable {
         guard let fork = (0..<depth - 1).last(where: { steps[$0].index + 1 < steps[$0].node.count }) else { return }
 
         steps[fork].index += 1
-        for step in fork + 1..<depth { steps[step] = (steps[step - 1].node.children[steps[step - 1].index], 0) }
+        for step in (fork + 1)..<depth {
+            let parent = steps[step - 1]
+            steps[step] = (parent.node.children[parent.index], 0)
+        }
     }
 
     subscript(step: Int) -> (node: IndexNodePointer, index: Int) {

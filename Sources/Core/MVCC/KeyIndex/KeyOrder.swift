@@ -158,7 +158,8 @@ struct KeyOrder: ~Copyable {
             if end - position > 1 {
                 groups.append(Group(range: start + position..<start + end, offset: group.offset, hasHeads: true))
             }
-            (counts[value], position) = (position, end)
+            counts[value] = position
+            position = end
         }
 
         for index in group.range {
@@ -174,12 +175,12 @@ struct KeyOrder: ~Copyable {
         var start = group.range.lowerBound
         for index in group.range {
             let item = items[index]
-            var place = index
-            while place > start, items[place - 1].head > item.head {
-                items[place] = items[place - 1]
-                place -= 1
+            var position = index
+            while position > start, items[position - 1].head > item.head {
+                items[position] = items[position - 1]
+                position -= 1
             }
-            items[place] = item
+            items[position] = item
         }
 
         while start < group.range.upperBound {
@@ -192,7 +193,8 @@ struct KeyOrder: ~Copyable {
 
     /// Queues items with equal heads for sorting by their next bytes, unless their keys have ended.
     private func addEqualHeads(_ range: Range<Int>, _ offset: Int, _ groups: inout [Group]) {
-        guard items[range.lowerBound].head & 0xff == 8 else { return }
+        let hasMoreBytes = items[range.lowerBound].head & 0xff == 8
+        guard hasMoreBytes else { return }
         groups.append(Group(range: range, offset: offset + 7, hasHeads: false))
     }
 }
@@ -201,7 +203,8 @@ struct KeyOrder: ~Copyable {
 @inline(__always)
 @inlinable
 package func partitionPoint(_ count: Int, isBefore: (Int) -> Bool) -> Int {
-    var (low, high) = (0, count)
+    var low = 0
+    var high = count
     while low < high {
         let middle = (low + high) / 2
         if isBefore(middle) {

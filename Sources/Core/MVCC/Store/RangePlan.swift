@@ -120,7 +120,8 @@ extension StoreReader {
     package func plan(_ query: RangeQuery) throws(StoreError) -> RangePlan {
         threadOwner.check("a store reader")
 
-        if query.isSingle, query.keysOnly, query.target == .value { return try planByValue(query) }
+        let needsLease = query.isSingle && query.keysOnly && query.target == .value
+        if needsLease { return try planByValue(query) }
 
         let state = takeState()
         state.pointee.rowField = query.rowField
@@ -141,7 +142,8 @@ extension StoreReader {
         let key = Bytes(copying: query.key)
         return try RangeQuery.with(key: key, end: Bytes(key.array + [0])) { (span) throws(StoreError) in
             var query = query
-            (query.key, query.end) = (span.key, span.end)
+            query.key = span.key
+            query.end = span.end
             return try plan(query)
         }
     }
@@ -198,7 +200,8 @@ extension StoreReader {
         if isDone { return summary }
 
         if scope == .brief, !isPlain {
-            let visited = query.target != .key || query.hasFilters ? summary.count : min(summary.count, limit)
+            let visitsAllKeys = query.target != .key || query.hasFilters
+            let visited = visitsAllKeys ? summary.count : min(summary.count, limit)
             if visited > ReaderScope.briefKeysMax { throw .wouldBlock(needed: .memory) }
         }
 
@@ -206,18 +209,20 @@ extension StoreReader {
         state.setSpan(span)
         if query.target != .key {
             try planSorted(query, &state, &summary)
+            return summary
+        }
+
+        // The size that was counted above belongs to the range's first keys. Only a response with exactly these
+        // keys, or with the whole range, can use that size.
+        state.mode = .natural
+        let isSizeKnown = isPlain || (!query.hasFilters && !query.keysOnly && summary.count <= limit)
+        if isSizeKnown {
+            summary.rowCount = min(summary.count, limit)
+            summary.more = summary.count > limit
         } else {
-            state.mode = .natural
-            // The size that was counted above belongs to the range's first keys. Only an answer with exactly these
-            // keys, or with the whole range, can use that size.
-            if isPlain || !(query.hasFilters || query.keysOnly || summary.count > limit) {
-                summary.rowCount = min(summary.count, limit)
-                summary.more = summary.count > limit
-            } else {
-                measureRows(query, &state, &summary, limit: limit)
-                state.setSpan(span)
-                state.rowsLeft = summary.rowCount
-            }
+            measureRows(query, &state, &summary, limit: limit)
+            state.setSpan(span)
+            state.rowsLeft = summary.rowCount
         }
         return summary
     }
@@ -273,9 +278,8 @@ extension StoreReader {
         _ query: RangeQuery, _ state: inout RangeState, _ tally: RangeTally, _ shared: borrowing StoreState, limit: Int
     ) -> Bool {
         let rows = min(tally.keys, limit)
-        guard rows <= RangeLimits.smallRows, tally.rowBytes <= RangeLimits.smallBytes, let span = query.span else {
-            return false
-        }
+        let isSmall = rows <= RangeLimits.smallRows && tally.rowBytes <= RangeLimits.smallBytes
+        guard isSmall, let span = query.span else { return false }
 
         if rows > 0 {
             let point = state.point
@@ -303,7 +307,8 @@ extension StoreReader {
         var bytes = 0
         var hasMore = false
         let point = state.point
-        let (filter, keysOnly) = (state.filter, state.keysOnly)
+        let filter = state.filter
+        let keysOnly = state.keysOnly
 
         walk(&state) { (_, entry, _) in
             guard let version = entry.pointee.live(at: point), filter.passes(version) else { return true }

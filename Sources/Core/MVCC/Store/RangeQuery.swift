@@ -66,7 +66,8 @@ package struct RangeQuery {
 
     /// The range of keys; nil if it is empty. Not for a query of a single key.
     var span: KeySpan? {
-        if end.count == 1, end[0] == 0 { return KeySpan(start: key, end: nil) }
+        let isUnbounded = end.count == 1 && end[0] == 0
+        if isUnbounded { return KeySpan(start: key, end: nil) }
         return compareBytes(key, end) < 0 ? KeySpan(start: key, end: end) : nil
     }
 

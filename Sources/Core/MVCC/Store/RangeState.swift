@@ -26,7 +26,15 @@ struct SortedRow {
 /// accessed through a plain pointer, because the exclusivity checks on the fields of a class took a sixth of the time
 /// of a point read.
 struct RangeState {
-    enum Mode { case done, natural, sorted }
+    /// The source of the next slice.
+    enum Mode {
+        /// No rows remain to be prepared.
+        case done
+        /// The rows come from the index, in the order of their keys.
+        case natural
+        /// The rows come from `sorted`.
+        case sorted
+    }
 
     var mode = Mode.done
     var point = ReadPoint(0)

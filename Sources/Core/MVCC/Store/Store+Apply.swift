@@ -56,7 +56,11 @@ struct ApplierState: ~Copyable {
     /// Returns the events, and resets the state for the next transaction.
     mutating func takeStaged(main: Int64) -> (events: RevisionEvents, bytes: Int, deletedBytes: Int) {
         staged.main = main
-        defer { (staged, stagedBytes, stagedDeletedBytes) = (RevisionEvents(main: 0, events: []), 0, 0) }
+        defer {
+            staged = RevisionEvents(main: 0, events: [])
+            stagedBytes = 0
+            stagedDeletedBytes = 0
+        }
         return (staged, stagedBytes, stagedDeletedBytes)
     }
 }
@@ -151,7 +155,7 @@ extension Store {
         withState { state in
             // The initial state of a new member is marked with index 0, before its first entry.
             invariant(
-                index > state.appliedIndex || state.appliedIndex == .zero && state.current == 1,
+                index > state.appliedIndex || (state.appliedIndex == .zero && state.current == 1),
                 "entry \(index.rawValue) is applied twice")
             state.appliedIndex = index
             state.appliedTerm = term
@@ -165,7 +169,8 @@ extension Store {
             // the one before it, the new mark replaces it.
             let count = state.marks.count
             let floor = count >= 2 ? state.marks[count - 2].tailBytes : state.tailBytesPersisted
-            if count >= 1, mark.tailBytes - floor < options.markBytesMin {
+            let replacesLastMark = count >= 1 && mark.tailBytes - floor < options.markBytesMin
+            if replacesLastMark {
                 state.marks[count - 1] = mark
             } else {
                 state.marks.append(mark)

@@ -28,7 +28,8 @@ extension Store {
     package func compact(to revision: Int64) throws(StoreError) {
         applyOwner.check("the store's write side")
 
-        let (compact, current) = (state.pointee.compact, state.pointee.current)
+        let compact = state.pointee.compact
+        let current = state.pointee.current
         if revision <= compact { throw .compacted(compactRevision: compact) }
         if revision > current { throw .futureRevision(currentRevision: current) }
 

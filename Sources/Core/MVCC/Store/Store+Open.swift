@@ -64,10 +64,12 @@ extension Store {
             guard entry.pointee.hasLease else { return true }
 
             do throws(StoreError) {
-                let lease =
-                    if let known, known.revision == entry.pointee.revision { known.lease } else {
-                        try Self.lease(of: entry.pointee.latest, reader, self)
-                    }
+                let lease: LeaseID
+                if let known, known.revision == entry.pointee.revision {
+                    lease = known.lease
+                } else {
+                    lease = try Self.lease(of: entry.pointee.latest, reader, self)
+                }
                 body(entry.pointee.keyBytes, lease)
                 return true
             } catch {
@@ -84,15 +86,15 @@ extension Store {
     ) throws(StoreError) -> LeaseID {
         if let record = store.withState({ $0.tail.record(main: version.main, sub: version.sub) }) {
             return try record.withUnsafeBytes { (bytes) throws(StoreError) in
-                LeaseID(try KeyValueView.decode(bytes, at: version).lease)
+                LeaseID(try KeyValueView.decode(bytes, at: version.revision).lease)
             }
         }
 
-        let at = Revision(main: version.main, sub: version.sub)
+        let at = version.revision
         guard let stored = try reader.record(at: at) else {
             throw .corrupted(revision: at, detail: "it is missing", file: store.backend.path)
         }
-        return LeaseID(try KeyValueView.decode(stored.bytes, at: version).lease)
+        return LeaseID(try KeyValueView.decode(stored.bytes, at: at).lease)
     }
 }
 
@@ -143,7 +145,8 @@ private struct Recovery: ~Copyable {
         state.swept = own[MetaKey.swept] == nil ? -1 : try number(own, MetaKey.swept)
         stateHash = UInt32(truncatingIfNeeded: try number(own, MetaKey.stateHash))
 
-        guard state.current >= 1, state.compact <= state.current, state.swept <= state.compact else {
+        let isConsistent = state.current >= 1 && state.compact <= state.current && state.swept <= state.compact
+        guard isConsistent else {
             throw .corrupted(revision: nil, detail: "the meta entries contradict each other")
         }
 
@@ -204,7 +207,10 @@ private struct Recovery: ~Copyable {
         try reader.scanCatalog(from: Revision(main: 0)) { block in
             let floor = last ?? Revision(main: 0)
             let isSound = block.visit { entry, address in
-                guard order.count < capacity, entry.version.revision > floor else { return fault = Self.mismatch }
+                guard order.count < capacity, entry.version.revision > floor else {
+                    fault = Self.mismatch
+                    return
+                }
                 order.append(address)
             }
             if !isSound {

@@ -128,15 +128,18 @@ extension Store {
     }
 
     private func trimTailToBudget() {
+        let revisionsPerStep = 256
         var isOver = true
         while isOver {
             // These revisions are released after the lock, because freeing memory takes time.
             var dropped: [RevisionEvents] = []
-            dropped.reserveCapacity(256)
+            dropped.reserveCapacity(revisionsPerStep)
             withState { state in
-                while dropped.count < 256, let entry = trimTail(&state) { dropped.append(entry) }
+                while dropped.count < revisionsPerStep, let entry = trimTail(&state) {
+                    dropped.append(entry)
+                }
             }
-            isOver = dropped.count == 256
+            isOver = dropped.count == revisionsPerStep
         }
     }
 }

@@ -194,9 +194,11 @@ package final class Store: @unchecked Sendable {
             publishedRevision.store(main, ordering: .releasing)
             noteTailSize(state)
 
-            let (before, first) = (state.tail.bytes, trimTail(&state))
-            let grows = 2 * (before - state.tail.bytes) < footprintBytes || state.tail.bytes > options.tailBytesMax
-            return (first, grows ? trimTail(&state) : nil)
+            let bytesBefore = state.tail.bytes
+            let first = trimTail(&state)
+            let hasFreedLittle = 2 * (bytesBefore - state.tail.bytes) < footprintBytes
+            let trimsAgain = hasFreedLittle || state.tail.bytes > options.tailBytesMax
+            return (first, trimsAgain ? trimTail(&state) : nil)
         }
 
         // The trimmed revisions are released after the lock, because freeing memory takes time.

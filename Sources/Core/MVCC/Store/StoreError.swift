@@ -67,7 +67,8 @@ extension StoreError {
         let digits = Array("0123456789abcdef".utf8)
         var text: [UInt8] = []
         for byte in key.prefix(200) {
-            if byte >= 0x20, byte < 0x7f, byte != UInt8(ascii: "\""), byte != UInt8(ascii: "\\") {
+            let isPrintable = byte >= 0x20 && byte < 0x7f
+            if isPrintable, byte != UInt8(ascii: "\""), byte != UInt8(ascii: "\\") {
                 text.append(byte)
             } else {
                 text += [UInt8(ascii: "\\"), UInt8(ascii: "x"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]

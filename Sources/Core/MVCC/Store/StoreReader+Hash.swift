@@ -140,7 +140,8 @@ extension StoreReader {
         state.pointee.point = ReadPoint(revision)
         state.pointee.setSpan(KeySpan(start: UnsafeRawBufferPointer(start: nil, count: 0), end: nil))
 
-        return !walk(&state.pointee) { (_, entry, _) in entry.pointee.live(at: revision) == nil }
+        let hasReachedEnd = walk(&state.pointee) { (_, entry, _) in entry.pointee.live(at: revision) == nil }
+        return !hasReachedEnd
     }
 
     /// Hashes some persisted revisions from `next` on, and advances `next`. Returns false when there are no more
@@ -162,7 +163,7 @@ extension StoreReader {
             }
             left -= 1
 
-            if try counts(record, rule) {
+            if try belongsToHash(record, rule) {
                 hasher.add(record.revision, isTombstone: record.isTombstone, record.bytes)
             }
             stored = try disk.next()
@@ -197,12 +198,10 @@ extension StoreReader {
         }
     }
 
-    private func counts(_ record: StoredRecord, _ rule: KeepRule) throws(StoreError) -> Bool {
+    private func belongsToHash(_ record: StoredRecord, _ rule: KeepRule) throws(StoreError) -> Bool {
         if record.revision.main > rule.compact { return true }
 
-        let version = KeyVersion.tombstone(
-            main: record.revision.main, sub: record.revision.sub, recordBytes: record.bytes.count)
-        let key = try KeyValueView.decode(record.bytes, at: version).key
+        let key = try KeyValueView.decode(record.bytes, at: record.revision).key
         return store.withState { rule.keeps(key, record.revision, record.isTombstone, $0) }
     }
 }

@@ -58,9 +58,10 @@ extension StoreReader {
         var bytes = 0
         var stored = try disk.seek(Revision(main: after + 1, sub: 0))
         while let record = stored, record.revision.main <= persisted {
-            let isNext = result.last?.main != record.revision.main
-            if isNext, result.count >= maxRevisions || (bytes >= maxBytes && !result.isEmpty) {
-                return (result, result[result.count - 1].main)
+            let beginsRevision = result.last?.main != record.revision.main
+            if beginsRevision {
+                let isFull = result.count >= maxRevisions || (bytes >= maxBytes && !result.isEmpty)
+                if isFull { return (result, result[result.count - 1].main) }
             }
 
             let event: Event
@@ -71,7 +72,7 @@ extension StoreReader {
             }
             bytes += event.footprintBytes
 
-            if isNext {
+            if beginsRevision {
                 result.append(RevisionEvents(main: record.revision.main, events: [event]))
             } else {
                 result[result.count - 1].encoded.append(event)
@@ -96,8 +97,8 @@ extension StoreReader {
 
             for inner in history[outer].encoded.indices {
                 let event = history[outer].encoded[inner]
-                let place = store.withState { state in event.withKey { findPrevious($0, at: before, state) } }
-                switch place {
+                let location = store.withState { state in event.withKey { findPrevious($0, at: before, state) } }
+                switch location {
                 case .none: continue
                 case .inMemory(let record): history[outer].encoded[inner].previous = record
                 case .stored(let revision):
@@ -139,9 +140,9 @@ extension StoreReader {
         while let record = stored {
             if records >= maxRecords || bytes >= maxBytes { return last ?? after }
 
-            let version = KeyVersion.tombstone(
-                main: record.revision.main, sub: record.revision.sub, recordBytes: record.bytes.count)
-            do throws(StoreError) { _ = try KeyValueView.decode(record.bytes, at: version) } catch {
+            do throws(StoreError) {
+                _ = try KeyValueView.decode(record.bytes, at: record.revision)
+            } catch {
                 throw error.located(store.backend.path)
             }
 

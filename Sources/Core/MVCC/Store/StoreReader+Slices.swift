@@ -55,7 +55,8 @@ extension StoreReader {
 
     private func prepareNatural(_ state: inout RangeState, maxBytes: Int) {
         let point = state.point
-        let (filter, needsNumbers) = (state.filter, state.needsNumbers)
+        let filter = state.filter
+        let needsNumbers = state.needsNumbers
 
         let isFinished = walk(&state) { (state, entry, shared) in
             if state.rowsLeft == 0 { return false }
@@ -140,8 +141,7 @@ extension StoreReader {
 
         // Only sorted responses get here. Their rows are not in the order of the index, so the keys come from the
         // records.
-        let version = KeyVersion.tombstone(main: revision.main, sub: revision.sub, recordBytes: record.count)
-        let view = try KeyValueView.decode(record, at: version)
+        let view = try KeyValueView.decode(record, at: revision)
         let full = KeyVersion(
             main: view.modRevision, sub: revision.sub, createRevision: view.createRevision, version: view.version,
             hasLease: false, recordBytes: record.count)

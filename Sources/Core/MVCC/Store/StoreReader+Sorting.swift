@@ -9,7 +9,8 @@ extension StoreReader {
         let limit = query.limit > 0 ? Int(query.limit) : Int.max
         // Like etcd: a request without an order sorts in ascending order, but fetches and sorts only the first rows by
         // key, one more than the limit.
-        let fetchMax = query.order == .none && !query.hasFilters && limit < Int.max ? limit + 1 : Int.max
+        let sortsFirstRowsOnly = query.order == .none && !query.hasFilters && limit < Int.max
+        let fetchMax = sortsFirstRowsOnly ? limit + 1 : Int.max
         collectRows(query, &state, fetchMax: fetchMax)
 
         if query.target == .value {
@@ -79,7 +80,7 @@ extension StoreReader {
         defer { disk.end() }
         for index in state.sorted.indices where values[index] == nil {
             let version = state.sorted[index].version
-            values[index] = try value(try stored(Revision(main: version.main, sub: version.sub)).bytes, &state, index)
+            values[index] = try value(try stored(version.revision).bytes, &state, index)
         }
 
         state.sorted.sort { a, b in
@@ -94,7 +95,7 @@ extension StoreReader {
         _ record: UnsafeRawBufferPointer, _ state: inout RangeState, _ index: Int
     ) throws(StoreError) -> Bytes {
         let version = state.sorted[index].version
-        let view = try KeyValueView.decode(record, at: version)
+        let view = try KeyValueView.decode(record, at: version.revision)
         if state.keepsLease, view.lease != 0 {
             state.sorted[index].rowBytes = KeyOnlyRow.rowBytes(keyCount: view.key.count, version, lease: view.lease)
         }

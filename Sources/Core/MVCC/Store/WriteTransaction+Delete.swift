@@ -38,7 +38,10 @@ extension WriteTransaction {
     /// Deletes those of `keys` that exist.
     package mutating func delete(_ keys: DeletedKeys) throws(StoreError) {
         var tombstones = makeTombstones(expecting: keys.count)
-        let (state, applier) = (store.state, store.applier)
+        let state = store.state
+        let applier = store.applier
+
+        // The path of an earlier operation may be invalid, so `locateNearby` must not use it.
         applier.pointee.path.depth = 0
         for index in keys.indices {
             keys.prefetch(after: index)
@@ -84,7 +87,8 @@ extension WriteTransaction {
         var leased: [UnsafeRawBufferPointer] = []
         for start in stride(from: 0, to: keys.count, by: Event.groupMax) {
             let first = Revision(main: revision, sub: tombstones.first.sub + UInt32(start))
-            for (index, var event) in zip(start..., Event.deletes(keys[start...].prefix(Event.groupMax), from: first)) {
+            let events = Event.deletes(keys[start...].prefix(Event.groupMax), from: first)
+            for (index, var event) in zip(start..., events) {
                 event.previous = previousForWatchers(tombstones.previous[index])
                 if tombstones.previous[index].hasLease { leased.append(keys[index].bytes) }
                 store.applier.pointee.stage(event)

@@ -41,10 +41,10 @@ package struct WriteTransaction: ~Copyable {
         guard let version = store.state.pointee.index.find(key)?.pointee.live(at: revision) else { return body(nil) }
 
         guard let record = recordInMemory(version) else {
-            return body(try KeyValueView.decode(try stored(version).bytes, at: version))
+            return body(try KeyValueView.decode(try stored(version).bytes, at: version.revision))
         }
         return try record.withUnsafeBytes { (bytes) throws(StoreError) -> R in
-            body(try KeyValueView.decode(bytes, at: version))
+            body(try KeyValueView.decode(bytes, at: version.revision))
         }
     }
 
@@ -105,7 +105,7 @@ package struct WriteTransaction: ~Copyable {
     }
 
     func stored(_ version: KeyVersion) throws(StoreError) -> StoredRecord {
-        let at = Revision(main: version.main, sub: version.sub)
+        let at = version.revision
         guard let found = try store.transactionImage().record(at: at) else {
             throw .corrupted(revision: at, detail: "it is missing", file: store.backend.path)
         }
@@ -114,13 +114,12 @@ package struct WriteTransaction: ~Copyable {
 }
 
 extension KeyValueView {
-    /// Decodes a stored record. Throws `.corrupted` if that is impossible.
-    static func decode(_ bytes: UnsafeRawBufferPointer, at version: KeyVersion) throws(StoreError) -> KeyValueView {
+    /// Decodes a stored record. Throws `.corrupted` with `revision` if that is impossible.
+    static func decode(_ bytes: UnsafeRawBufferPointer, at revision: Revision) throws(StoreError) -> KeyValueView {
         do {
             return try KeyValueView(decoding: bytes)
         } catch {
-            throw .corrupted(
-                revision: Revision(main: version.main, sub: version.sub), detail: "not a KeyValue: \(error)")
+            throw .corrupted(revision: revision, detail: "not a KeyValue: \(error)")
         }
     }
 }

@@ -138,7 +138,8 @@ extension Event {
             writer.finish()
         }
 
-        var (at, start) = (first, 0)
+        var at = first
+        var start = 0
         return keys.map { key in
             let event = delete(keyCount: key.count, at: at, start: start, of: records)
             start += event.recordCount

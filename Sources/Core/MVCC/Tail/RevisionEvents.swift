@@ -47,7 +47,8 @@ package struct RevisionEvents: Sendable, Equatable {
     package func visit<E: Error>(_ body: (Event, Revision) throws(E) -> Void) throws(E) {
         var at = Revision(main: main)
         while at.sub < count {
-            for event in deletions == nil ? encoded : slice(from: at.sub, maxEvents: Event.groupMax).events {
+            let group = deletions == nil ? encoded : slice(from: at.sub, maxEvents: Event.groupMax).events
+            for event in group {
                 try body(event, at)
                 at.sub += 1
             }
@@ -59,7 +60,10 @@ package struct RevisionEvents: Sendable, Equatable {
     func record(sub: UInt32) -> Bytes { encoded[Int(sub) - deletedCount(before: Int(sub))].record }
 
     /// The record of the only event, if that is a put.
-    var soleRecord: Bytes? { deletions == nil && encoded.count == 1 && !encoded[0].isDelete ? encoded[0].record : nil }
+    var soleRecord: Bytes? {
+        let isSinglePut = deletions == nil && encoded.count == 1 && !encoded[0].isDelete
+        return isSinglePut ? encoded[0].record : nil
+    }
 
     mutating func append(_ deletion: LargeDeletion) { deletions = (deletions ?? []) + [deletion] }
 
