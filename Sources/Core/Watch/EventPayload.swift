@@ -20,11 +20,12 @@ struct EventBatch {
         }
     }
 
-    /// Returns whether the key had a previous version that the event does not carry, because the store did not keep
-    /// previous versions at the time.
+    /// Returns whether the key had a previous version that the event does not carry. That happens if the store did not
+    /// keep previous records at the time, if the record was not in memory, and in a large deletion.
     func lacksPrevious(_ index: Int) -> Bool {
         guard events[index].previous == nil else { return false }
         if events[index].isDelete { return true }
+
         return events[index].withRecord { record in
             guard let view = try? KeyValueView(decoding: record) else { return false }
             return view.createRevision != view.modRevision
@@ -40,7 +41,7 @@ struct EventBatch {
         mains.removeLast(count)
     }
 
-    /// Removes all events and frees their memory.
+    /// Removes all events. Small arrays keep their memory for the next batch.
     mutating func clear() {
         events.removeAll(keepingCapacity: events.count <= 4096)
         mains.removeAll(keepingCapacity: mains.count <= 4096)
@@ -108,6 +109,7 @@ final class EventPayload {
         isEncoded = false
         shared = nil
         wantsPrevious = options.contains(.previous)
+
         var end = 0
         for index in pending where !options.excludes(isDelete: batch.events[index].isDelete) {
             let event = batch.events[index]
@@ -125,7 +127,11 @@ final class EventPayload {
         var high = selected.count
         while low < high {
             let middle = (low + high) / 2
-            if batch.mains[selected[middle]] < revision { low = middle + 1 } else { high = middle }
+            if batch.mains[selected[middle]] < revision {
+                low = middle + 1
+            } else {
+                high = middle
+            }
         }
         return low
     }
@@ -133,7 +139,7 @@ final class EventPayload {
     /// Returns the encoded size in bytes of a range of `selected`.
     func size(_ range: Range<Int>) -> Int { offsets[range.upperBound] - offsets[range.lowerBound] }
 
-    /// Returns the place of a range of `selected` in the encoded payload.
+    /// Returns the bytes that a range of `selected` occupies in the encoded payload.
     func place(_ range: Range<Int>) -> Range<Int> { offsets[range.lowerBound]..<offsets[range.upperBound] }
 
     /// Returns the encoded fields of a range of `selected`, valid until the next `select` or `clear`; nil if they are
@@ -147,6 +153,7 @@ final class EventPayload {
     func encode(from batch: borrowing EventBatch) {
         guard !isEncoded else { return }
         isEncoded = true
+
         let size = offsets[selected.count]
         if isLarge {
             shared = sharedPayloads.unify(EncodedEvents(count: size) { writeAll(into: $0, from: batch) })
@@ -214,6 +221,7 @@ private struct SharedPayloads {
         for entry in entries where entry.count == fresh.count {
             if let payload = entry.payload, compareBytes(payload.bytes, fresh.bytes) == 0 { return payload }
         }
+
         entries.append(Entry(count: fresh.count, payload: fresh))
         return fresh
     }

@@ -1,7 +1,7 @@
 import MartletPrimitives
 
-/// Finds the watchers of a key: with one hash lookup for those of a single key, and in O(log groups + matches) for
-/// those of a range. The order of the results depends only on the earlier requests. Owner: the hub's event loop.
+/// Finds the watchers of a key. Watchers of a single key take one hash lookup, and watchers of ranges take O(log groups
+/// + matches). The order of the results depends only on the earlier requests. Owner: the hub's event loop.
 ///
 /// Ranges are in a sorted array that serves as a balanced tree, in which each node has the greatest end of its subtree.
 /// New ranges are kept apart, and the array is rebuilt only when there are many of them. Creating and canceling a watch
@@ -10,6 +10,7 @@ struct RangeMatcher {
     private(set) var groups: [WatchRange: WatcherGroup] = [:]
     private var singleKeys: [Bytes: WatcherGroup] = [:]
     private var tree = IntervalTree()
+    /// The groups of ranges that were added since `tree` was built.
     private var recent: [WatcherGroup] = []
 
     /// Returns the group of watchers of a range, and creates it if needed. Each call must be balanced by one of
@@ -23,6 +24,7 @@ struct RangeMatcher {
     mutating func release(_ group: WatcherGroup) {
         group.watcherCount -= 1
         guard group.watcherCount == 0 else { return }
+
         groups.removeValue(forKey: group.range)
         if group.range.end == nil {
             singleKeys.removeValue(forKey: group.range.key)
@@ -37,21 +39,30 @@ struct RangeMatcher {
     mutating func prepare() {
         let changesMax = max(4, tree.count / 16)
         guard recent.count > changesMax || tree.emptyCount > 2 * changesMax else { return }
+
         tree = IntervalTree(tree.liveGroups + recent)
         recent = []
     }
 
     /// Calls `body` with each group that watches `key`.
     func forEachMatch(_ key: UnsafeRawBufferPointer, _ body: (WatcherGroup) -> Void) {
-        if !singleKeys.isEmpty, let group = singleKeys[Bytes(copying: key)] { body(group) }
+        if !singleKeys.isEmpty, let group = singleKeys[Bytes(copying: key)] {
+            body(group)
+        }
         tree.forEachMatch(key, body)
-        for group in recent where group.range.contains(key) { body(group) }
+        for group in recent where group.range.contains(key) {
+            body(group)
+        }
     }
 
     private mutating func insert(_ range: WatchRange) -> WatcherGroup {
         let group = WatcherGroup(range: range)
         groups[range] = group
-        if range.end == nil { singleKeys[range.key] = group } else { recent.append(group) }
+        if range.end == nil {
+            singleKeys[range.key] = group
+        } else {
+            recent.append(group)
+        }
         return group
     }
 }
@@ -81,7 +92,8 @@ private struct IntervalTree {
     }
 
     private var nodes: [Node] = []
-    // Unretained, because the matcher's dictionary holds the groups. This avoids reference counting for each match.
+    // The groups are not retained, because the matcher's dictionary holds them. This avoids reference counting for each
+    // match.
     private var slots: [Unmanaged<WatcherGroup>?] = []
     private var arena: [UInt8] = []
     private(set) var emptyCount = 0
@@ -93,6 +105,7 @@ private struct IntervalTree {
             if a.range.key != b.range.key { return a.range.key < b.range.key }
             return a.range.end! < b.range.end!
         }
+
         slots = sorted.map { .passUnretained($0) }
         nodes.reserveCapacity(sorted.count)
         for (index, group) in sorted.enumerated() {
@@ -101,6 +114,7 @@ private struct IntervalTree {
             let end = group.range.end!.isEmpty ? Key(offset: 0, count: -1) : append(group.range.end!)
             nodes.append(Node(start: start, end: end, endMax: end))
         }
+
         _ = setEndMax(0, nodes.count)
     }
 
@@ -123,8 +137,8 @@ private struct IntervalTree {
         }
     }
 
-    /// Calls `body` with the index of each matching node from `low` up to, but not including, `high`. Static and on
-    /// borrowed memory, to avoid reference counting during the recursion.
+    /// Calls `body` with the index of each matching node from `low` up to, but not including, `high`. It is static and
+    /// works on borrowed memory, to avoid reference counting during the recursion.
     private static func visit(
         _ low: Int, _ high: Int, _ key: UnsafeRawBufferPointer, _ arena: UnsafeRawBufferPointer,
         _ nodes: UnsafeBufferPointer<Node>, _ body: (Int) -> Void
@@ -132,8 +146,12 @@ private struct IntervalTree {
         var low = low
         while low < high {
             let middle = (low + high) / 2
+
+            // If all ranges of this subtree end at or before the key, none contains it.
             guard isBefore(key, nodes[middle].endMax, arena) else { return }
             visit(low, middle, key, arena, nodes, body)
+
+            // If this range begins after the key, so do all ranges to its right.
             guard !isBefore(key, nodes[middle].start, arena) else { return }
             if isBefore(key, nodes[middle].end, arena) { body(middle) }
             low = middle + 1
@@ -153,11 +171,15 @@ private struct IntervalTree {
         return Key(offset: arena.count, count: bytes.count)
     }
 
+    /// Computes `endMax` for each node of a subtree, and returns that of its root; nil if the subtree is empty.
     private mutating func setEndMax(_ low: Int, _ high: Int) -> Key? {
         guard low < high else { return nil }
+
         let middle = (low + high) / 2
         for end in [setEndMax(low, middle), setEndMax(middle + 1, high)] {
-            if let end, isLess(nodes[middle].endMax, end) { nodes[middle].endMax = end }
+            if let end, isLess(nodes[middle].endMax, end) {
+                nodes[middle].endMax = end
+            }
         }
         return nodes[middle].endMax
     }

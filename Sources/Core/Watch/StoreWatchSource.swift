@@ -56,6 +56,7 @@ package final class StoreWatchSource: WatchSource {
 
     package func readLater(_ read: @escaping WatchRead, then: @escaping () -> Void) {
         guard let later else { invariantFailed("a reader of the disk would block") }
+
         let (store, identity) = (store, identity)
         later({ reader in read(StoreWatchSource(store: store, reader: reader, identity: { identity })) }, then)
     }
@@ -64,9 +65,11 @@ package final class StoreWatchSource: WatchSource {
         do throws(StoreError) {
             var plan = try reader.plan(RangeQuery(key: key, revision: revision))
             guard plan.rowCount == 1 else { return nil }
+
             let row = UnsafeMutableRawBufferPointer.allocate(byteCount: plan.rowBytes, alignment: 1)
             defer { row.deallocate() }
             try plan.writeAll(into: row)
+
             // A row is field 2 of a range response: a tag, a length and the record.
             var fields = ProtoReader(UnsafeRawBufferPointer(row))
             guard case .bytes(2)? = try? fields.nextField(), let record = try? fields.bytes() else {

@@ -7,7 +7,8 @@ package struct WatchConfiguration: Sendable {
     package var batchBytesMax = 256 << 10
     /// Bytes of previous values that one read from the disk fetches. It still completes its last revision.
     package var previousBytesMax = 2 << 20
-    /// Events of one revision that one turn handles. The watchers of a larger revision lag while it is encoded in slices.
+    /// Events of one revision that one turn handles. The watchers of a larger revision lag while it is encoded in
+    /// slices.
     package var revisionEventsMax = 16_384
     /// Events in one slice of a large revision.
     package var sliceEventsMax = 2048
@@ -89,7 +90,7 @@ package protocol WatchStreamSink: AnyObject {
 }
 
 extension WatchStreamSink {
-    /// Copies the events.
+    /// The default for sinks that cannot share memory: it copies the events into the response.
     package func send(
         prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void, events: EncodedEvents, _ range: Range<Int>
     ) {
@@ -135,8 +136,8 @@ package protocol WatchSource: AnyObject {
     func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes?
 
     /// Returns events like `tailEvents`, but from the store's file. `through` is the last revision that was examined.
-    /// `through` is at least `after + 1` if that revision is published and no longer in memory. A revision of which more
-    /// than `maxEvents` events are returned may be incomplete.
+    /// It is at least `after + 1` if that revision is published and no longer in memory. A revision of which more than
+    /// `maxEvents` events are returned may be incomplete.
     func historyEvents(
         after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64)

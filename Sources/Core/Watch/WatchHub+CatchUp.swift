@@ -15,17 +15,25 @@ extension WatchHub {
         return !lagging.isEmpty || diskRead?.isDone == true
     }
 
+    /// Does one turn's work for lagging watchers. An unfinished large revision comes first, and holds up all scans.
     func catchUp(_ budget: inout TurnBudget) throws(StoreError) {
-        if let large = largeRevision.take() { largeRevision = try advance(large, &budget) }
+        if let large = largeRevision.take() {
+            largeRevision = try advance(large, &budget)
+        }
+
         var scans = configuration.turnScansMax
         if largeRevision == nil, budget.remains, let read = diskRead, read.isDone {
             scans = min(scans, 1)
             try resume(after: read, &budget)
         }
+
         while largeRevision == nil, scans > 0, budget.remains, let first = firstServable() {
             guard case (let revisions, let through)? = try read(for: first) else { continue }
+
+            // The first read after one from the disk covers `diskBatchBytesMax`, so it uses up the turn's scans.
             scans -= wasOnDisk ? scans : 1
             wasOnDisk = false
+
             guard through >= first.next else { return }
             try scan(revisions, first.next...through, &budget)
         }
@@ -57,6 +65,8 @@ extension WatchHub {
     {
         let first = range.lowerBound
         var through = range.upperBound
+
+        // A large revision is served by itself, so a batch stops before it.
         if let large = revisions.first(where: isLarge), large.main <= through {
             guard large.main > first else {
                 // All watchers take part, because the pass is too expensive to repeat.
@@ -66,6 +76,7 @@ extension WatchHub {
             }
             through = large.main - 1
         }
+
         batch.fill(revisions, through: through)
         try serveBatch(first...through, &budget)
     }
@@ -75,6 +86,7 @@ extension WatchHub {
     func serveBatch(_ range: ClosedRange<Int64>, _ budget: inout TurnBudget) throws(StoreError) {
         let (participants, lookedAt) = chooseParticipants(
             range, among: configuration.laggingExaminedMax, atMost: configuration.turnResponsesMax)
+
         match { $0.hasParticipants }
         do throws(StoreError) {
             let lacking = try completePrevious()
@@ -83,11 +95,13 @@ extension WatchHub {
             release(participants)
             throw error
         }
+
         encodeHeader(revision: position)
-        // In the order of the queue, so that the first watcher is served first.
+        // The groups are served in the order of the queue, so that the first watcher gets the budget first.
         for participant in participants where participant.variant.group.hasParticipants {
             serve(participant.variant.group, &budget)
         }
+
         moveServed(among: lookedAt, through: range.upperBound)
         endDistribution()
     }
@@ -100,6 +114,7 @@ extension WatchHub {
         if let revisions = source.tailEvents(after: first - 1, through: position, maxBytes: bytesMax) {
             return (revisions, revisions.last?.main ?? position)
         }
+
         do throws(StoreError) {
             let (revisions, through) = try source.historyEvents(
                 after: first - 1, maxRevisions: configuration.historyRevisionsMax, maxBytes: bytesMax,
@@ -127,6 +142,7 @@ extension WatchHub {
             let watcher = lagging[lookedAt]
             lookedAt += 1
             guard watcher.state == .queued, scanned.contains(watcher.next), watcher.stream.isWritable else { continue }
+
             participants.append(watcher)
             watcher.variant.participants.append(watcher)
             watcher.variant.group.hasParticipants = true
@@ -167,6 +183,7 @@ extension WatchHub {
             serve(group, variant, &budget)
             variant.participants.removeAll()
         }
+
         group.hasParticipants = false
         group.pending.removeAll(keepingCapacity: true)
     }
@@ -176,11 +193,13 @@ extension WatchHub {
         if budget.remains, payload.count > 0, variant.participants.count > 1 || payload.isLarge {
             payload.encode(from: batch)
         }
+
         for watcher in variant.participants {
             let begin = payload.firstIndex(from: watcher.next, in: batch)
             let hasNothing = begin == payload.count
             watcher.isServed = hasNothing || (budget.remains && send(begin, to: watcher, &budget))
         }
+
         budget.spend(responses: 0, bytes: payload.shared?.count ?? 0)
     }
 
@@ -190,15 +209,25 @@ extension WatchHub {
         var served: [Watcher] = []
         var kept: [Watcher] = []
         for watcher in lagging.prefix(lookedAt) where watcher.state == .queued {
-            if watcher.isServed { served.append(watcher) } else { kept.append(watcher) }
+            if watcher.isServed {
+                served.append(watcher)
+            } else {
+                kept.append(watcher)
+            }
         }
+
         lagging.removeFirst(lookedAt)
         lagging.prepend(contentsOf: kept)
+
         for watcher in served {
             watcher.isServed = false
             laggingNextSum += through + 1 - watcher.next
             watcher.next = through + 1
-            if watcher.next > position { becomeSynced(watcher) } else { lagging.append(watcher) }
+            if watcher.next > position {
+                becomeSynced(watcher)
+            } else {
+                lagging.append(watcher)
+            }
         }
     }
 }

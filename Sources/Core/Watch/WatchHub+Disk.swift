@@ -40,7 +40,11 @@ extension WatchHub {
     ) -> DiskRead<Value> {
         let read = DiskRead<Value>()
         source.readLater { source in
-            do throws(StoreError) { read.result = .success(try body(source)) } catch { read.result = .failure(error) }
+            do throws(StoreError) {
+                read.result = .success(try body(source))
+            } catch {
+                read.result = .failure(error)
+            }
         } then: { [weak self] in
             read.isDone = true
             self?.scheduleIfNeeded()
@@ -48,13 +52,16 @@ extension WatchHub {
         return read
     }
 
-    /// Makes a watcher wait whose next revision has left the tail. The caller has taken it out of the queue.
+    /// Makes a watcher wait for the disk, because its next revision has left the tail. The caller has taken it out of
+    /// the queue.
     func waitForHistory(_ watcher: Watcher) {
         wait(watcher)
         guard diskRead == nil else { return }
+
         totals.historyScans += 1
         let (first, limits, bytesMax) = (watcher.next, configuration, diskBatchBytesMax)
         let wantsPrevious = laggingWantsPreviousCount > 0
+
         diskRead = readLater { (source) throws(StoreError) -> LoadedScan in
             do throws(StoreError) {
                 let (revisions, through) = try source.historyEvents(
@@ -68,7 +75,7 @@ extension WatchHub {
         }
     }
 
-    /// Makes those participants of a scan wait that need the previous values of the events `lacking`.
+    /// Makes a participant of a scan wait for the disk if it needs the previous value of an event in `lacking`.
     func waitForPrevious(_ lacking: Set<Int>, in range: ClosedRange<Int64>, among participants: [Watcher]) {
         let blocked = Set(
             touchedGroups.filter { $0.pending.contains(where: lacking.contains) }.map(ObjectIdentifier.init))
@@ -77,16 +84,20 @@ extension WatchHub {
             watcher.variant.participants.removeAll()
             wait(watcher)
         }
+
         guard diskRead == nil else { return }
         let (scanned, indexes, bytesMax) = (batch, lacking.sorted(), configuration.previousBytesMax)
+
         diskRead = readLater { (source) throws(StoreError) -> LoadedScan in
             var (batch, bytes, last) = (scanned, 0, Int64.max)
             for index in indexes {
+                // The read stops only between revisions, because the events of a revision are sent together.
                 let main = batch.mains[index]
                 if bytes >= bytesMax, main > last {
                     batch.truncate(through: main - 1)
                     return .batch(batch, range.lowerBound...main - 1)
                 }
+
                 last = main
                 guard let previous = try source.previous(of: batch.events[index], at: main) else { continue }
                 batch.setPrevious(index, previous)
@@ -105,12 +116,16 @@ extension WatchHub {
     func resume(after read: DiskRead<LoadedScan>, _ budget: inout TurnBudget) throws(StoreError) {
         let waiters = diskWaiters.filter { $0.state == .waiting }
         (diskRead, diskWaiters, closedDiskWaiters, wasOnDisk) = (nil, [], 0, true)
+
         for watcher in waiters { watcher.state = .queued }
         lagging.prepend(contentsOf: waiters)
+
         switch try read.value() {
         case .compacted(let revision): noteCompaction(to: revision)
         case .history(let revisions, let first, let through):
-            if min(through, position) >= first { try scan(revisions, first...min(through, position), &budget) }
+            if min(through, position) >= first {
+                try scan(revisions, first...min(through, position), &budget)
+            }
         case .batch(let loaded, let range):
             batch = loaded
             try serveBatch(range, &budget)

@@ -8,11 +8,15 @@ extension WatchHub {
     /// lag.
     func distribute(_ revisions: [RevisionEvents], _ budget: inout TurnBudget) {
         guard let last = revisions.last else { return }
+
         batch.fill(revisions, through: last.main)
         match { $0.syncedCount > 0 }
         encodeHeader(revision: last.main)
+
         for group in touchedGroups {
-            for variant in group.variants where !variant.synced.isEmpty { distribute(group, variant, &budget) }
+            for variant in group.variants where !variant.synced.isEmpty {
+                distribute(group, variant, &budget)
+            }
             group.pending.removeAll(keepingCapacity: true)
         }
         endDistribution()
@@ -22,16 +26,21 @@ extension WatchHub {
         payload.select(group.pending, variant.options, from: batch)
         guard payload.count > 0 else { return }
         let first = batch.mains[payload.selected[0]]
+
         // Missing previous values are looked up, perhaps on disk, when the watchers catch up.
         let lacks = variant.options.contains(.previous) && payload.selected.contains { batch.lacksPrevious($0) }
         if !lacks, budget.remains, variant.synced.count > 1 || payload.isLarge { payload.encode(from: batch) }
+
         for watcher in variant.synced {
             // Only a watcher that starts at a future revision can begin later.
             let begin = watcher.next <= first ? 0 : payload.firstIndex(from: watcher.next, in: batch)
             if begin == payload.count { continue }
+
             if lacks || !budget.remains || !send(begin, to: watcher, &budget) { leftBehind.append(watcher) }
         }
         budget.spend(responses: 0, bytes: payload.shared?.count ?? 0)
+
+        // A watcher that begins to lag leaves `variant.synced`, so that happens after the loop over that list.
         for watcher in leftBehind {
             let begin = payload.firstIndex(from: watcher.next, in: batch)
             becomeLagging(watcher, next: batch.mains[payload.selected[begin]])
@@ -66,6 +75,7 @@ extension WatchHub {
         let header = header(revision: revision)
         let size = ProtoSize.message(1, count: header.encodedSize)
         invariant(size <= headerMemory.count, "a response header of \(size) bytes")
+
         headerField = UnsafeRawBufferPointer(rebasing: headerMemory[..<size])
         var writer = ProtoWriter(UnsafeMutableRawBufferPointer(rebasing: headerMemory[..<size]))
         writer.messageHeader(1, count: header.encodedSize)
@@ -80,11 +90,12 @@ extension WatchHub {
         let id = watcher.id
         let header = headerField
         let size = header.count + ProtoSize.int64(2, id) + payload.size(range)
+
         if let events = payload.shared, payload.isLarge(range) {
             guard watcher.stream.isWritable else { return false }
             sendShared(events, range, size: size, to: watcher, &budget)
         } else if let events = payload.encoded(range) {
-            // Copies the encoded events, without reference counting for each watcher.
+            // The encoded events are copied, without reference counting for each watcher.
             let isSent = watcher.stream.offer(size: size) { buffer in
                 var writer = ProtoWriter(buffer)
                 writer.raw(header)
@@ -105,6 +116,7 @@ extension WatchHub {
             guard isSent else { return false }
             budget.spend(responses: 1, bytes: size)
         }
+
         watcher.hasSentEvents = true
         budget.eventsSent += UInt64(range.count)
         return true
@@ -119,13 +131,18 @@ extension WatchHub {
         guard watcher.isFragmented, range.count > 1, size >= configuration.fragmentBytesMax else {
             return sendShared(events, range, isFragment: false, to: watcher, &budget)
         }
+
         let overhead = headerField.count + ProtoSize.int64(2, watcher.id) + ProtoSize.bool(7, true)
         var start = range.lowerBound
         while start < range.upperBound {
+            // A fragment takes its first event even if that event exceeds the limit.
             var stop = start + 1
             while stop < range.upperBound,
                 overhead + payload.size(start..<stop + 1) < configuration.fragmentBytesMax
-            { stop += 1 }
+            {
+                stop += 1
+            }
+
             sendShared(events, start..<stop, isFragment: stop < range.upperBound, to: watcher, &budget)
             start = stop
         }
@@ -146,6 +163,7 @@ extension WatchHub {
             writer.bool(7, isFragment)
             writer.finish()
         }
+
         watcher.stream.push(prefixSize: prefixSize, writePrefix, events: events, payload.place(range))
         budget.spend(responses: 1, bytes: prefixSize)
     }

@@ -2,18 +2,20 @@ import DequeModule
 import MartletPrimitives
 
 extension WatchHub {
-    /// Checks the invariants that hold between two calls of the hub. It looks at every watcher, so only tests and the
+    /// Checks the invariants that hold between two calls of the hub. It examines every watcher, so only tests and the
     /// simulator call it.
     package func checkInvariants() {
         invariant(position <= target, "revisions are distributed that the store has not published")
         invariant(isTurnScheduled || position == target, "revisions wait without a turn")
         invariant(touchedGroups.isEmpty && leftBehind.isEmpty, "a distribution has not finished")
+
         let watchers = streams.flatMap(\.watchers)
         let behind = watchers.filter { $0.state != .synced }
         invariant(totals.streams == streams.count && totals.watchers == watchers.count, "the totals are wrong")
         invariant(totals.slowWatchers == behind.count, "the number of lagging watchers is wrong")
         invariant(laggingNextSum == behind.reduce(0) { $0 + $1.next }, "the sum of needed revisions is wrong")
         invariant(laggingWantsPreviousCount == behind.count(where: \.wantsPrevious), "previous values are miscounted")
+
         for (index, stream) in streams.enumerated() {
             invariant(stream.index == index, "a stream has the wrong position in its hub")
             invariant(

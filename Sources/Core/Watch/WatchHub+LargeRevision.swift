@@ -25,6 +25,9 @@ struct LargeRevision {
     mutating func dropResponses(above bytesMax: Int) {
         let sizes = responses.values.map(\.events.count)
         guard let largest = sizes.max(), sizes.reduce(0, +) - largest > bytesMax else { return }
+
+        // The responses are considered in the order of the participants, because a dictionary's order must decide
+        // nothing.
         var (unseen, bytesLeft, hasLargest) = (responses, bytesMax, false)
         for variant in participants.map(\.variant) {
             guard let size = unseen.removeValue(forKey: ObjectIdentifier(variant))?.events.count else { continue }
@@ -52,6 +55,7 @@ extension WatchHub {
     /// Encodes the next slice, and sends the responses after the last one. Returns nil when no work is left.
     func advance(_ large: consuming LargeRevision, _ budget: inout TurnBudget) throws(StoreError) -> LargeRevision? {
         if large.read?.isDone == false { return large }
+
         let (main, sub, eventsMax) = (large.main, large.nextSub, configuration.sliceEventsMax)
         let next: EventSlice?
         do throws(StoreError) {
@@ -67,20 +71,25 @@ extension WatchHub {
             }
             return large
         }
+
+        // There is no slice if the revision was compacted meanwhile. `firstServable` then cancels its watchers.
         guard let slice = next else {
             noteCompaction(to: large.main + 1)
             withExtendedLifetime(large.groups) { release(large.participants) }
             return nil
         }
+
         batch.fill([RevisionEvents(main: large.main, events: slice.events)], through: large.main)
         match { $0.hasParticipants }
         let lacking = try completePrevious()
         guard lacking.isEmpty else {
+            // This slice is handled again when its previous values have been read.
             large.read = readPrevious(lacking.sorted(), of: slice, at: main)
             for group in touchedGroups { group.pending.removeAll(keepingCapacity: true) }
             endDistribution()
             return large
         }
+
         var uncheckedBytes = 0
         for group in touchedGroups {
             for variant in group.variants where !variant.participants.isEmpty {
@@ -98,6 +107,7 @@ extension WatchHub {
         }
         large.dropResponses(above: configuration.unfinishedBytesMax)
         endDistribution()
+
         guard let next = slice.nextSub else {
             finish(large, &budget)
             return nil
@@ -110,11 +120,14 @@ extension WatchHub {
         let found = batch.events
         return readLater { (source) throws(StoreError) -> EventSlice? in
             var events = found
-            for index in indexes { events[index].previous = try source.previous(of: events[index], at: main) }
+            for index in indexes {
+                events[index].previous = try source.previous(of: events[index], at: main)
+            }
             return (events, slice.nextSub)
         }
     }
 
+    /// Sends the complete responses. The budget does not stop that, because the pass is too expensive to repeat.
     private func finish(_ large: LargeRevision, _ budget: inout TurnBudget) {
         encodeHeader(revision: position)
         for variant in large.participants.map(\.variant) where !variant.participants.isEmpty {
@@ -124,6 +137,7 @@ extension WatchHub {
             }
             variant.participants.removeAll()
         }
+
         moveServed(among: lagging.count, through: large.main)
         withExtendedLifetime(large.groups) { release(large.participants) }
     }

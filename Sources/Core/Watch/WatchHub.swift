@@ -20,6 +20,9 @@ import MartletWire
 // after the position, when an event lacks the previous value that it wants, or when a revision has too many events for
 // one turn. A lagging watcher that needs the disk *waits* while another thread reads it (`WatchHub+Disk.swift`).
 //
+// Watchers of the same keys form a *group*, and the watchers of a group with the same options form a *variant*. A
+// *scan* is one read for lagging watchers, and its *participants* are the watchers that it serves.
+//
 // Invariants:
 //  - A watcher is sent the events of its keys in ascending revisions, each once, from its start revision on.
 //  - The events of one revision are in one response or, if the client asked for fragments, in consecutive fragments.
@@ -59,7 +62,7 @@ package final class WatchHub {
     /// True if the last scan came from the disk.
     var wasOnDisk = false
     private(set) var streams: [WatchStream] = []
-    /// Streams with an unanswered progress request.
+    /// Streams whose progress request waits for its response.
     private(set) var progressWaiters: [WatchStream] = []
 
     var totals = WatchCounters()
@@ -90,6 +93,7 @@ package final class WatchHub {
         self.configuration = configuration
         self.random = random
         self.scheduleTurn = scheduleTurn
+
         // A response that is split into fragments is always shared.
         payload = EventPayload(sharedBytesMin: min(configuration.sharedBytesMin, configuration.fragmentBytesMax / 2))
         position = source.currentRevision
@@ -114,9 +118,11 @@ package final class WatchHub {
     /// them. Sends as many events as one turn may, and the rest in later turns.
     package func newRevisions(upTo revision: Int64) {
         target = max(target, revision)
+
         var budget = TurnBudget(configuration)
         advance(&budget)
         count(budget)
+
         respondToProgress()
         scheduleIfNeeded()
     }
@@ -128,12 +134,16 @@ package final class WatchHub {
     package func turn() throws(StoreError) {
         isTurnScheduled = false
         noteCompaction()
+
         var budget = TurnBudget(configuration)
         advance(&budget)
         count(budget)
+
+        // Lagging watchers have a budget of their own, so that new revisions cannot starve them.
         budget = TurnBudget(configuration)
         defer { count(budget) }
         try catchUp(&budget)
+
         respondToProgress()
         scheduleIfNeeded()
     }
@@ -166,9 +176,11 @@ package final class WatchHub {
                 return
             }
             guard budget.remains else { return }
+
             let events = source.tailEvents(
                 after: position, through: target, maxBytes: configuration.batchBytesMax)
             guard var events, !events.prefix(1).contains(where: isLarge) else { return leaveTail() }
+
             // Stop before the first large revision. Earlier revisions are sent from the tail, because the store may
             // have compacted them.
             if let large = events.firstIndex(where: isLarge) { events.removeSubrange(large...) }
@@ -176,6 +188,7 @@ package final class WatchHub {
                 position = target
                 return
             }
+
             distribute(events, &budget)
             position = last.main
         }
@@ -198,10 +211,12 @@ package final class WatchHub {
         watcher.variant.remove(watcher)
         watcher.next = next
         watcher.state = .parked
+
         watcher.stream.laggingCount += 1
         totals.slowWatchers += 1
         laggingNextSum += next
         if watcher.wantsPrevious { laggingWantsPreviousCount += 1 }
+
         enqueueIfWritable(watcher)
     }
 
@@ -236,10 +251,13 @@ package final class WatchHub {
         case .closed: return
         }
         watcher.state = .closed
+
+        // Closed watchers leave the list in bulk, so that closing one does not cost a search.
         if 2 * closedDiskWaiters > diskWaiters.count {
             diskWaiters.removeAll { $0.state == .closed }
             closedDiskWaiters = 0
         }
+
         totals.watchers -= 1
         totals.watcherBytes -= watcher.variant.group.range.watcherBytes
         matcher.release(watcher.variant.group)
@@ -254,6 +272,7 @@ package final class WatchHub {
             streams[stream.index] = last
             last.index = stream.index
         }
+
         progressWaiters.removeAll { $0 === stream }
         totals.streams -= 1
     }

@@ -4,14 +4,14 @@ package import MartletWire
 /// The result of a request on a watch stream.
 package enum WatchRequestOutcome: Equatable, Sendable {
     case accepted
-    /// The client sends requests without reading the replies. The caller must end the stream with RESOURCE_EXHAUSTED
+    /// The client sends requests without reading the replies. The caller must close the stream with RESOURCE_EXHAUSTED
     /// and `WatchCancelReason.tooManyRequests`. To avoid this, do not read requests while the stream is not writable.
     case overloaded
 }
 
 /// One gRPC Watch stream. Owner: the hub's event loop.
 ///
-/// Requests are answered in order, before the call returns. The hub sends events and progress responses.
+/// Requests get their replies in order, before the call returns. The hub sends events and progress responses.
 package final class WatchStream {
     private let hub: WatchHub
     private(set) var sink: (any WatchStreamSink)?
@@ -27,7 +27,7 @@ package final class WatchStream {
 
     private var isProgressRequested = false
     /// True if the stream is in the hub's list of waiting progress requests. It may stay there for a while after its
-    /// request was answered.
+    /// progress response was sent.
     var isAwaitingProgress = false
     private var progressNotifyCount = 0
     /// When the next progress notifications are due; nil until `notifyProgress` finds a watcher that wants them.
@@ -68,8 +68,8 @@ package final class WatchStream {
         }
     }
 
-    /// Creates a watcher and replies `created`. A request that cannot be granted is answered with `created` and
-    /// `canceled` together and a reason. If the start revision has been compacted, `canceled` follows in a second
+    /// Creates a watcher and replies `created`. The reply to a request that cannot be granted has `created` and
+    /// `canceled` together, and a reason. If the start revision has been compacted, `canceled` follows in a second
     /// reply.
     package func create(_ request: WatchCreateRequestView) -> WatchRequestOutcome {
         guard sink != nil else { return .accepted }
@@ -78,24 +78,30 @@ package final class WatchStream {
         guard request.watchID == 0 || watcherOfID[request.watchID] == nil else {
             return refuse(reason: WatchCancelReason.duplicateID)
         }
+
         guard watchers.count < hub.configuration.streamWatchersMax,
             hub.totals.watcherBytes + range.watcherBytes <= hub.configuration.watcherBytesMax
         else {
             return refuse(reason: WatchCancelReason.tooManyRequests)
         }
+
         let id = request.watchID == 0 ? freeID() : request.watchID
         hub.noteCompaction()
+
         // The client may have seen revisions that the hub has yet to distribute. A watch without a start revision
         // begins after the store's current one.
         let current = hub.source.currentRevision
         let outcome = reply(watchID: id, revision: current) { $0.created = true }
         guard outcome == .accepted else { return outcome }
+
         let start = request.startRevision
         guard start == 0 || start >= hub.compactRevision else {
             replyCompacted(watchID: id)
             return outcome
         }
+
         if request.prevKv { hub.source.wantPrevious() }
+
         // Revision 1 is the empty store and has no events.
         let watcher = Watcher(
             stream: self, variant: hub.matcher.acquire(range).variant(EventOptions(request)), id: id,
@@ -117,6 +123,7 @@ package final class WatchStream {
     /// Cancels a watcher and replies `canceled`. Does nothing if no watcher has the ID.
     package func cancel(watchID id: Int64) -> WatchRequestOutcome {
         guard let watcher = watcherOfID[id] else { return .accepted }
+
         remove(watcher)
         let outcome = reply(watchID: id, revision: hub.source.currentRevision) { $0.canceled = true }
         respondToProgressIfRequested()
@@ -124,9 +131,10 @@ package final class WatchStream {
     }
 
     /// Requests a progress response for the whole stream. It is sent as soon as all watchers have been sent everything
-    /// up to its revision. One response answers all requests waiting at that time.
+    /// up to its revision. One response serves all requests that wait at that time.
     package func requestProgress() -> WatchRequestOutcome {
         guard sink != nil, !isProgressRequested else { return .accepted }
+
         isProgressRequested = true
         if !respondToProgress(), !isAwaitingProgress {
             isAwaitingProgress = true
@@ -140,9 +148,12 @@ package final class WatchStream {
     /// Must be called when the sink has become writable again.
     package func becameWritable() {
         guard isWritable else { return }
+
         stalledReplies = 0
         if laggingCount > 0 {
-            for watcher in watchers where watcher.state == .parked { hub.enqueueIfWritable(watcher) }
+            for watcher in watchers where watcher.state == .parked {
+                hub.enqueueIfWritable(watcher)
+            }
             hub.scheduleIfNeeded()
         }
         respondToProgressIfRequested()
@@ -151,6 +162,7 @@ package final class WatchStream {
     /// Closes the stream and releases its sink. Nothing is sent any more. Further calls do nothing.
     package func close() {
         guard sink != nil else { return }
+
         sink = nil
         for watcher in watchers { hub.drop(watcher) }
         watchers = []
@@ -172,8 +184,11 @@ package final class WatchStream {
         watchers.append(watcher)
         watcherOfID[watcher.id] = watcher
         if watcher.notifiesProgress { progressNotifyCount += 1 }
+
         hub.totals.watchers += 1
         hub.totals.watcherBytes += watcher.variant.group.range.watcherBytes
+
+        // Every watcher starts as a synced one. If it needs revisions that were already distributed, it lags at once.
         watcher.variant.add(watcher)
         watcher.state = .synced
         guard watcher.next <= hub.position else { return }
@@ -185,6 +200,7 @@ package final class WatchStream {
         hub.drop(watcher)
         watcherOfID.removeValue(forKey: watcher.id)
         if watcher.notifiesProgress { progressNotifyCount -= 1 }
+
         let last = watchers.removeLast()
         if last !== watcher {
             watchers[watcher.streamIndex] = last
@@ -209,18 +225,21 @@ package final class WatchStream {
 
     // MARK: Progress
 
-    /// Answers a pending progress request. Returns false if the request must wait.
+    /// Responds to a pending progress request. Returns false if the request must wait.
     func respondToProgress() -> Bool {
         guard isProgressRequested else { return true }
         guard laggingCount == 0, isWritable else { return false }
+
         let revision = hub.position
         for watcher in watchers where watcher.progressFloor > revision { return false }
+
         isProgressRequested = false
         sendProgress(watchID: -1, revision: revision)
         return true
     }
 
-    /// Answers a pending progress request if possible. The hub removes the stream from its list at its next attempt.
+    /// Responds to a pending progress request if possible. The hub removes the stream from its list at its next
+    /// attempt.
     private func respondToProgressIfRequested() {
         if isProgressRequested { _ = respondToProgress() }
     }
@@ -233,8 +252,10 @@ package final class WatchStream {
             progressDeadline = now + hub.nextProgressDelay()
             return
         }
+
         let isDue = now >= deadline
         if isDue { progressDeadline = now + hub.nextProgressDelay() }
+
         let revision = hub.position
         for watcher in watchers where watcher.notifiesProgress && (isDue || watcher.isProgressDue) {
             if watcher.hasSentEvents {
@@ -245,6 +266,7 @@ package final class WatchStream {
             } else {
                 watcher.isProgressDue = true
             }
+
             if isDue { watcher.hasSentEvents = false }
         }
     }
@@ -262,6 +284,7 @@ package final class WatchStream {
         guard sink != nil else { return .accepted }
         if !isWritable { stalledReplies += 1 }
         guard stalledReplies <= hub.configuration.stalledRepliesMax else { return .overloaded }
+
         var response = WatchResponse(header: hub.header(revision: revision), watchID: watchID)
         change(&response)
         send(response)
@@ -285,6 +308,7 @@ extension WatchRange {
         if request.rangeEnd.isEmpty {
             self.init(key: key, end: nil)
         } else if request.rangeEnd.count == 1, request.rangeEnd[0] == 0 {
+            // In etcd's API, an end of one zero byte means all keys from `key` on.
             self.init(key: key, end: Bytes())
         } else {
             let end = Bytes(copying: request.rangeEnd)

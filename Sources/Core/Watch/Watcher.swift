@@ -115,7 +115,7 @@ struct WatchRange: Hashable {
 /// All watchers of the same keys, so that an event is matched once for all of them. Owner: the hub's event loop.
 final class WatcherGroup {
     let range: WatchRange
-    /// At most one for each combination of options.
+    /// The group has at most one variant for each combination of options.
     private(set) var variants: [WatcherVariant] = []
     /// The number of watchers in any state.
     var watcherCount = 0
