@@ -101,6 +101,10 @@ final class EventPayload {
     var isLarge: Bool { isLarge(0..<count) }
     func isLarge(_ range: Range<Int>) -> Bool { size(range) >= memory.count }
 
+    /// False for a small payload with a single watcher, which is written directly into the response.
+    @inline(__always)
+    func isWorthEncoding(forWatchers watcherCount: Int) -> Bool { watcherCount > 1 || isLarge }
+
     /// Selects those events of `pending`, a list of indexes into `batch`, that `options` do not exclude.
     func select(_ pending: [Int], _ options: EventOptions, from batch: borrowing EventBatch) {
         selected.removeAll(keepingCapacity: true)
@@ -140,13 +144,13 @@ final class EventPayload {
     func size(_ range: Range<Int>) -> Int { offsets[range.upperBound] - offsets[range.lowerBound] }
 
     /// Returns the bytes that a range of `selected` occupies in the encoded payload.
-    func place(_ range: Range<Int>) -> Range<Int> { offsets[range.lowerBound]..<offsets[range.upperBound] }
+    func byteRange(_ range: Range<Int>) -> Range<Int> { offsets[range.lowerBound]..<offsets[range.upperBound] }
 
     /// Returns the encoded fields of a range of `selected`, valid until the next `select` or `clear`; nil if they are
     /// not encoded.
     func encoded(_ range: Range<Int>) -> UnsafeRawBufferPointer? {
         guard isEncoded else { return nil }
-        return UnsafeRawBufferPointer(rebasing: (shared?.bytes ?? UnsafeRawBufferPointer(memory))[place(range)])
+        return UnsafeRawBufferPointer(rebasing: (shared?.bytes ?? UnsafeRawBufferPointer(memory))[byteRange(range)])
     }
 
     /// Encodes all selected events, so that `encoded` can return them.

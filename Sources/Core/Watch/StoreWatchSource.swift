@@ -57,7 +57,8 @@ package final class StoreWatchSource: WatchSource {
     package func readLater(_ read: @escaping WatchRead, then: @escaping () -> Void) {
         guard let later else { invariantFailed("a reader of the disk would block") }
 
-        let (store, identity) = (store, identity)
+        let store = self.store
+        let identity = self.identity
         later({ reader in read(StoreWatchSource(store: store, reader: reader, identity: { identity })) }, then)
     }
 

@@ -84,7 +84,7 @@ extension WatchHub {
     /// Serves the watchers whose next revision is in `range` from `batch`. Those that need previous values from the
     /// disk begin to wait.
     func serveBatch(_ range: ClosedRange<Int64>, _ budget: inout TurnBudget) throws(StoreError) {
-        let (participants, lookedAt) = chooseParticipants(
+        let (participants, examined) = chooseParticipants(
             range, among: configuration.laggingExaminedMax, atMost: configuration.turnResponsesMax)
 
         match { $0.hasParticipants }
@@ -102,7 +102,7 @@ extension WatchHub {
             serve(participant.variant.group, &budget)
         }
 
-        moveServed(among: lookedAt, through: range.upperBound)
+        moveServed(among: examined, through: range.upperBound)
         endDistribution()
     }
 
@@ -132,22 +132,22 @@ extension WatchHub {
     }
 
     /// Chooses the watchers whose next revision is in `scanned` and whose stream has room, in the order of the queue.
-    /// `lookedAt` is the number of watchers examined from the front of the queue.
+    /// `examined` is the number of watchers that were considered, from the front of the queue.
     private func chooseParticipants(
         _ scanned: ClosedRange<Int64>, among examinedMax: Int, atMost countMax: Int
-    ) -> (participants: [Watcher], lookedAt: Int) {
+    ) -> (participants: [Watcher], examined: Int) {
         var participants: [Watcher] = []
-        var lookedAt = 0
-        while lookedAt < min(lagging.count, examinedMax), participants.count < countMax {
-            let watcher = lagging[lookedAt]
-            lookedAt += 1
+        var examined = 0
+        while examined < min(lagging.count, examinedMax), participants.count < countMax {
+            let watcher = lagging[examined]
+            examined += 1
             guard watcher.state == .queued, scanned.contains(watcher.next), watcher.stream.isWritable else { continue }
 
             participants.append(watcher)
             watcher.variant.participants.append(watcher)
             watcher.variant.group.hasParticipants = true
         }
-        return (participants, lookedAt)
+        return (participants, examined)
     }
 
     /// Reads the previous values that are missing in the events of participants, unless they have been compacted.
@@ -190,7 +190,7 @@ extension WatchHub {
 
     private func serve(_ group: WatcherGroup, _ variant: WatcherVariant, _ budget: inout TurnBudget) {
         payload.select(group.pending, variant.options, from: batch)
-        if budget.remains, payload.count > 0, variant.participants.count > 1 || payload.isLarge {
+        if budget.remains, payload.count > 0, payload.isWorthEncoding(forWatchers: variant.participants.count) {
             payload.encode(from: batch)
         }
 
@@ -205,10 +205,10 @@ extension WatchHub {
 
     /// Moves watchers that were served to the synced ones or to the end of the queue. All others keep their places,
     /// including participants that the turn's budget did not cover.
-    func moveServed(among lookedAt: Int, through: Int64) {
+    func moveServed(among examined: Int, through: Int64) {
         var served: [Watcher] = []
         var kept: [Watcher] = []
-        for watcher in lagging.prefix(lookedAt) where watcher.state == .queued {
+        for watcher in lagging.prefix(examined) where watcher.state == .queued {
             if watcher.isServed {
                 served.append(watcher)
             } else {
@@ -216,7 +216,7 @@ extension WatchHub {
             }
         }
 
-        lagging.removeFirst(lookedAt)
+        lagging.removeFirst(examined)
         lagging.prepend(contentsOf: kept)
 
         for watcher in served {

@@ -59,7 +59,9 @@ extension WatchHub {
         guard diskRead == nil else { return }
 
         totals.historyScans += 1
-        let (first, limits, bytesMax) = (watcher.next, configuration, diskBatchBytesMax)
+        let first = watcher.next
+        let limits = configuration
+        let bytesMax = diskBatchBytesMax
         let wantsPrevious = laggingWantsPreviousCount > 0
 
         diskRead = readLater { (source) throws(StoreError) -> LoadedScan in
@@ -86,10 +88,14 @@ extension WatchHub {
         }
 
         guard diskRead == nil else { return }
-        let (scanned, indexes, bytesMax) = (batch, lacking.sorted(), configuration.previousBytesMax)
+        let scanned = batch
+        let indexes = lacking.sorted()
+        let bytesMax = configuration.previousBytesMax
 
         diskRead = readLater { (source) throws(StoreError) -> LoadedScan in
-            var (batch, bytes, last) = (scanned, 0, Int64.max)
+            var batch = scanned
+            var bytes = 0
+            var last = Int64.max
             for index in indexes {
                 // The read stops only between revisions, because the events of a revision are sent together.
                 let main = batch.mains[index]
@@ -115,7 +121,10 @@ extension WatchHub {
     /// Returns the waiting watchers to the queue, and serves those that the finished read covers.
     func resume(after read: DiskRead<LoadedScan>, _ budget: inout TurnBudget) throws(StoreError) {
         let waiters = diskWaiters.filter { $0.state == .waiting }
-        (diskRead, diskWaiters, closedDiskWaiters, wasOnDisk) = (nil, [], 0, true)
+        diskRead = nil
+        diskWaiters = []
+        closedDiskWaiters = 0
+        wasOnDisk = true
 
         for watcher in waiters { watcher.state = .queued }
         lagging.prepend(contentsOf: waiters)

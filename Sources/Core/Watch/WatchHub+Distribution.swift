@@ -28,15 +28,18 @@ extension WatchHub {
         let first = batch.mains[payload.selected[0]]
 
         // Missing previous values are looked up, perhaps on disk, when the watchers catch up.
-        let lacks = variant.options.contains(.previous) && payload.selected.contains { batch.lacksPrevious($0) }
-        if !lacks, budget.remains, variant.synced.count > 1 || payload.isLarge { payload.encode(from: batch) }
+        let lacksPrevious = variant.options.contains(.previous) && payload.selected.contains { batch.lacksPrevious($0) }
+        if !lacksPrevious, budget.remains, payload.isWorthEncoding(forWatchers: variant.synced.count) {
+            payload.encode(from: batch)
+        }
 
         for watcher in variant.synced {
             // Only a watcher that starts at a future revision can begin later.
             let begin = watcher.next <= first ? 0 : payload.firstIndex(from: watcher.next, in: batch)
             if begin == payload.count { continue }
 
-            if lacks || !budget.remains || !send(begin, to: watcher, &budget) { leftBehind.append(watcher) }
+            let isSent = !lacksPrevious && budget.remains && send(begin, to: watcher, &budget)
+            if !isSent { leftBehind.append(watcher) }
         }
         budget.spend(responses: 0, bytes: payload.shared?.count ?? 0)
 
@@ -128,7 +131,8 @@ extension WatchHub {
     private func sendShared(
         _ events: EncodedEvents, _ range: Range<Int>, size: Int, to watcher: Watcher, _ budget: inout TurnBudget
     ) {
-        guard watcher.isFragmented, range.count > 1, size >= configuration.fragmentBytesMax else {
+        let needsFragments = watcher.isFragmented && range.count > 1 && size >= configuration.fragmentBytesMax
+        guard needsFragments else {
             return sendShared(events, range, isFragment: false, to: watcher, &budget)
         }
 
@@ -164,7 +168,7 @@ extension WatchHub {
             writer.finish()
         }
 
-        watcher.stream.push(prefixSize: prefixSize, writePrefix, events: events, payload.place(range))
+        watcher.stream.push(prefixSize: prefixSize, writePrefix, events: events, payload.byteRange(range))
         budget.spend(responses: 1, bytes: prefixSize)
     }
 }

@@ -28,7 +28,9 @@ struct LargeRevision {
 
         // The responses are considered in the order of the participants, because a dictionary's order must decide
         // nothing.
-        var (unseen, bytesLeft, hasLargest) = (responses, bytesMax, false)
+        var unseen = responses
+        var bytesLeft = bytesMax
+        var hasLargest = false
         for variant in participants.map(\.variant) {
             guard let size = unseen.removeValue(forKey: ObjectIdentifier(variant))?.events.count else { continue }
             if size == largest, !hasLargest {
@@ -56,7 +58,9 @@ extension WatchHub {
     func advance(_ large: consuming LargeRevision, _ budget: inout TurnBudget) throws(StoreError) -> LargeRevision? {
         if large.read?.isDone == false { return large }
 
-        let (main, sub, eventsMax) = (large.main, large.nextSub, configuration.sliceEventsMax)
+        let main = large.main
+        let sub = large.nextSub
+        let eventsMax = configuration.sliceEventsMax
         let next: EventSlice?
         do throws(StoreError) {
             if let read = large.read.take() {
@@ -90,22 +94,7 @@ extension WatchHub {
             return large
         }
 
-        var uncheckedBytes = 0
-        for group in touchedGroups {
-            for variant in group.variants where !variant.participants.isEmpty {
-                let response = large.responses[ObjectIdentifier(variant)] ?? LargeRevision.Response()
-                large.responses[ObjectIdentifier(variant)] = response
-                payload.select(group.pending, variant.options, from: batch)
-                payload.append(to: response, from: batch)
-                uncheckedBytes += payload.size(0..<payload.count)
-                if uncheckedBytes > configuration.unfinishedBytesMax {
-                    large.dropResponses(above: configuration.unfinishedBytesMax)
-                    uncheckedBytes = 0
-                }
-            }
-            group.pending.removeAll(keepingCapacity: true)
-        }
-        large.dropResponses(above: configuration.unfinishedBytesMax)
+        appendBatch(to: &large)
         endDistribution()
 
         guard let next = slice.nextSub else {
@@ -114,6 +103,29 @@ extension WatchHub {
         }
         large.nextSub = next
         return large
+    }
+
+    /// Encodes the matched events of `batch`, and appends them to the unfinished response of each variant.
+    private func appendBatch(to large: inout LargeRevision) {
+        var uncheckedBytes = 0
+        for group in touchedGroups {
+            for variant in group.variants where !variant.participants.isEmpty {
+                let response = large.responses[ObjectIdentifier(variant)] ?? LargeRevision.Response()
+                large.responses[ObjectIdentifier(variant)] = response
+                payload.select(group.pending, variant.options, from: batch)
+                payload.append(to: response, from: batch)
+
+                // With many variants, a single slice can exceed the limit.
+                uncheckedBytes += payload.size(0..<payload.count)
+                if uncheckedBytes > configuration.unfinishedBytesMax {
+                    large.dropResponses(above: configuration.unfinishedBytesMax)
+                    uncheckedBytes = 0
+                }
+            }
+            group.pending.removeAll(keepingCapacity: true)
+        }
+
+        large.dropResponses(above: configuration.unfinishedBytesMax)
     }
 
     private func readPrevious(_ indexes: [Int], of slice: EventSlice, at main: Int64) -> DiskRead<EventSlice?> {

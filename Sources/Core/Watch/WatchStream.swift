@@ -79,11 +79,10 @@ package final class WatchStream {
             return refuse(reason: WatchCancelReason.duplicateID)
         }
 
-        guard watchers.count < hub.configuration.streamWatchersMax,
-            hub.totals.watcherBytes + range.watcherBytes <= hub.configuration.watcherBytesMax
-        else {
-            return refuse(reason: WatchCancelReason.tooManyRequests)
-        }
+        let hasRoom =
+            watchers.count < hub.configuration.streamWatchersMax
+            && hub.totals.watcherBytes + range.watcherBytes <= hub.configuration.watcherBytesMax
+        guard hasRoom else { return refuse(reason: WatchCancelReason.tooManyRequests) }
 
         let id = request.watchID == 0 ? freeID() : request.watchID
         hub.noteCompaction()
