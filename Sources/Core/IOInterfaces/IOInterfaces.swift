@@ -1,9 +1,10 @@
-// The protocols through which the core uses the operating system: files and a monotonic clock.
+// IOInterfaces: the protocols through which the core uses the operating system's files and monotonic clock.
 //
 // Production uses `SystemFileSystem` and `SystemClock`. Tests and the simulator use `MemoryFileSystem`, whose crashes
 // and failures follow from a seed.
 //
 // Owner thread: any thread may use a `FileSystem`. A `File` belongs to one thread at a time.
+//
 // Durability: the bytes of a file survive a power failure only after `File.syncData()` has returned. Names (create,
 // rename, remove) survive only after `FileSystem.syncDirectory(_:)` has returned for their directory.
 
@@ -23,23 +24,32 @@ package enum OpenMode: Sendable {
 package protocol FileSystem: Sendable {
     /// Creates a directory (mode 0700) if it does not exist. The parent must exist.
     func createDirectory(_ path: String) throws(IOError)
+
     /// The names (not paths) of the files and directories in a directory, in byte order.
     func list(_ path: String) throws(IOError) -> [String]
+
     func open(_ path: String, _ mode: OpenMode) throws(IOError) -> any File
+
     /// Renames a file. Atomically replaces an existing file with the new name.
     func rename(_ path: String, to newPath: String) throws(IOError)
+
     /// Removes a file, but not a directory.
     func remove(_ path: String) throws(IOError)
+
     /// The file's length in bytes.
     func size(_ path: String) throws(IOError) -> Int
+
     /// Returns whether a file or directory has this path.
     func exists(_ path: String) throws(IOError) -> Bool
+
     /// Makes the names in a directory durable: everything that was created, renamed or removed in it.
     func syncDirectory(_ path: String) throws(IOError)
-    /// Takes the exclusive lock on a lock file without waiting. Creates the file if it is missing. The lock ends with
-    /// `release()`, with the returned object, or with the process. If another process holds it, the call fails with
-    /// EWOULDBLOCK, and the error names that process.
+
+    /// Takes the exclusive lock on a lock file without waiting. Creates the file if it is missing. The lock is held
+    /// until `release()` is called, the returned object is freed, or the process exits. If another process holds it,
+    /// the call fails with EWOULDBLOCK, and the error names that process.
     func lock(_ path: String) throws(IOError) -> any FileLock
+
     /// The number of bytes that this process can still write to the file system that contains `path`.
     func freeBytes(_ path: String) throws(IOError) -> UInt64
 }
@@ -54,23 +64,31 @@ package func parentDirectory(of path: String) -> String {
 package protocol File: AnyObject {
     /// The path, for messages. The owner updates it after a rename.
     var path: String { get set }
+
     /// Reads from `offset` into `buffer`. Returns the number of bytes, which is smaller than the buffer only at the end
     /// of the file.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(IOError) -> Int
+
     /// Writes all of `bytes` at `offset`. After an error any part of them may have been written.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(IOError)
+
     /// Extends the file to at least `size` bytes, and reserves disk space for all of them. New bytes read as zero.
     /// Fails with ENOSPC if there is not enough space.
     func preallocate(_ size: Int) throws(IOError)
+
     /// Sets the length of the file to exactly `size` bytes.
     func truncate(_ size: Int) throws(IOError)
+
     /// Makes all bytes written so far, and the length, durable. After an error, the state of the bytes since the last
     /// successful call is unknown. Calling again does not help: stop using the file.
     func syncData() throws(IOError)
+
     /// The length in bytes.
     func size() throws(IOError) -> Int
-    /// The start of the never-written end of the file, which reads as zeros; `Int.max` if none is known.
+
+    /// The offset from which the rest of the file was never written, and so reads as zeros; `Int.max` if it is unknown.
     var writtenEnd: Int { get }
+
     func close() throws(IOError)
 }
 

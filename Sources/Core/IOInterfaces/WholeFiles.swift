@@ -23,6 +23,7 @@ extension FileSystem {
             try chunk.withUnsafeBytes { try file.write($0, at: offset) }
             offset += chunk.count
         }
+
         try file.syncData()
         try file.close()
         try syncDirectory(parentDirectory(of: path))

@@ -43,6 +43,7 @@ struct AlarmTable {
     /// Adds an alarm, unless it is already active.
     mutating func activate(_ alarm: Alarm, in store: Store) {
         guard !active.contains(alarm) else { return }
+
         active.append(alarm)
         sort()
         store.setMeta(MetaKeys.alarm(alarm.kind.rawValue, member: alarm.member), Bytes())

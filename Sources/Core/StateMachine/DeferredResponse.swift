@@ -2,13 +2,13 @@ package import MartletMVCC
 import MartletPrimitives
 import MartletWire
 
-/// An answer whose rows have not been read yet.
+/// A response whose rows have not been read yet.
 ///
-/// Every member applies each request, also when it replays the log. So applying a request does only the work of its
-/// writes. The rows of the answer are read only by the member that received the request, when it sends them
+/// Every member applies each request, even when it replays the log. So applying a request does only the work of its
+/// writes. The rows of the response are read only by the member that received the request, when it sends them
 /// (`ResponseReading`). They are read as of the moment of their operation.
 package struct DeferredResponse: Sendable {
-    /// A place in the answer where rows belong, or where a message around rows begins or ends.
+    /// A position in the response where rows belong, or where a message around rows begins or ends.
     struct Mark: Sendable {
         enum Kind: Sendable {
             /// The beginning of an embedded message with this field number.
@@ -16,7 +16,8 @@ package struct DeferredResponse: Sendable {
             case end
             case rows(DeferredRows)
         }
-        /// The number of bytes in `fields` before this place.
+
+        /// The number of bytes in `fields` before this position.
         var offset: Int
         let kind: Kind
     }
@@ -24,7 +25,7 @@ package struct DeferredResponse: Sendable {
     /// The encoded fields, without rows. The headers of messages around rows are missing, too, because their length is
     /// not known yet.
     let fields: [UInt8]
-    /// The places of rows and of the messages around them, sorted by `offset`.
+    /// The positions of rows and of the messages around them, sorted by `offset`.
     let marks: [Mark]
     /// Protects the history that contains the rows.
     let pin: HistoryPin
@@ -71,6 +72,7 @@ package struct DeferredRows: Sendable {
             guard let view = try? RangeRequestView(decoding: bytes) else {
                 invariantFailed("a range that was encoded here cannot be read")
             }
+
             var query = RangeQuery(view)
             query.point = point
             query.rowField = field
@@ -122,6 +124,8 @@ struct ResponseBuilder {
                 answer.add(rows)
             }
         }
+
+        // Without rows the length is known, so the operation needs no marks.
         let size = ProtoSize.message(number, response)
         append(size: ProtoSize.message(3, count: size)) { writer in
             writer.messageHeader(3, count: size)
@@ -138,7 +142,7 @@ struct ResponseBuilder {
         mark(.end)
     }
 
-    /// Returns the finished answer. `header` is its first field.
+    /// Returns the finished response. `header` is its first field.
     consuming func finish(header: ResponseHeader, in store: Store) -> ApplyOutcome {
         finish(header: header) { store.pinHistory($0) }
     }
@@ -154,11 +158,16 @@ struct ResponseBuilder {
             fields.withUnsafeBytes { writer.raw($0) }
             writer.finish()
         }
+
+        // The header moves all marks. One pin of the oldest revision protects all rows.
         var oldest = Int64.max
         for index in marks.indices {
             marks[index].offset += size
-            if case .rows(let rows) = marks[index].kind { oldest = min(oldest, rows.point.wholeRevision) }
+            if case .rows(let rows) = marks[index].kind {
+                oldest = min(oldest, rows.point.wholeRevision)
+            }
         }
+
         if marks.isEmpty { return .response(whole) }
         return .deferred(DeferredResponse(fields: whole.array, marks: marks, pin: try pin(oldest)))
     }

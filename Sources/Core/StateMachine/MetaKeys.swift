@@ -4,9 +4,9 @@ package import MartletPrimitives
 package enum MetaKeys {
     /// The cluster ID, 8 bytes big-endian. It is present once bootstrap has finished.
     package static let cluster: Bytes = "cluster"
-    /// Distinguishes this cluster from another one that was founded with the same members: the ID of the first request
-    /// that was ever applied, or 0 before that; 8 bytes big-endian. Missing in clusters that an earlier version
-    /// founded.
+    /// Distinguishes this cluster from another one that was bootstrapped with the same members: the ID of the first
+    /// request that was ever applied, or 0 before that; 8 bytes big-endian. Missing in clusters that an earlier version
+    /// bootstrapped.
     package static let bootstrap: Bytes = "founding"
     /// See `TermHistory`. Absent in a store to which only an earlier version has applied entries.
     package static let terms: Bytes = "terms"

@@ -20,6 +20,7 @@ extension RangeQuery {
         revision = request.revision
         keysOnly = request.keysOnly
         countOnly = request.countOnly
+
         target =
             switch request.sortTarget {
             case 1: .version
@@ -34,6 +35,7 @@ extension RangeQuery {
             case 2: .descend
             default: .none
             }
+
         minModRevision = request.minModRevision
         maxModRevision = request.maxModRevision
         minCreateRevision = request.minCreateRevision

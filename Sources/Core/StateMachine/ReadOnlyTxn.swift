@@ -3,8 +3,8 @@ package import MartletPrimitives
 package import MartletWire
 
 extension StateMachine {
-    /// Answers a transaction that writes nothing from the published state, without a log entry. Any thread: the apply
-    /// thread takes no part, so that neither can delay the other. The caller checks alarms and permissions.
+    /// Runs a transaction that writes nothing on the published state, without a log entry. Any thread may call this.
+    /// The apply thread takes no part, so neither thread can delay the other. The caller checks alarms and permissions.
     ///
     /// - Parameter header: The header of the response, except for its revision.
     /// - Throws: `.wouldBlock`, and the errors of a damaged store.
@@ -24,6 +24,7 @@ extension StateMachine {
             case .broken(let reason): throw reason
             }
         }
+
         operations.add(txn.tally)
         return outcome
     }
@@ -43,8 +44,10 @@ private struct ReadOnlyTxn {
     mutating func respond(_ request: TxnRequestView, header: ResponseHeader) throws(ApplyFailure) -> ApplyOutcome {
         var answer = ResponseBuilder()
         try execute(request, &answer)
+
         var header = header
         header.revision = pin.revision
+
         let (store, pin) = (store, pin)
         return try answer.finish(header: header) { (oldest) throws(ApplyFailure) -> HistoryPin in
             if oldest >= pin.revision { return pin }
@@ -56,14 +59,20 @@ private struct ReadOnlyTxn {
         var succeeded = true
         for compare in request.compare where succeeded {
             tally.ranges += 1
-            do throws(StoreError) { succeeded = try holds(compare) } catch { throw .broken(error) }
+            do throws(StoreError) {
+                succeeded = try holds(compare)
+            } catch {
+                throw .broken(error)
+            }
         }
+
         answer.bool(2, succeeded)
         for operation in succeeded ? request.success : request.failure {
             switch operation {
             case .range(let range):
                 if range.revision > pin.revision { throw .refused(.futureRevision) }
                 if range.revision != 0, range.revision < store.compactRevision { throw .refused(.compacted) }
+
                 tally.ranges += 1
                 let response = RangeResponse(header: ResponseHeader(revision: pin.revision))
                 answer.operation(1, response, DeferredRows(range, current: ReadPoint(pin.revision)))
@@ -84,11 +93,14 @@ private struct ReadOnlyTxn {
         query.point = ReadPoint(pin.revision)
         var plan = try reader.plan(query)
         if plan.rowCount == 0 { return compare.matches(existing: nil) }
+
         comparedBytes += plan.rowBytes
         if reader.scope == .brief, comparedBytes > ReaderScope.briefBytesMax { throw .wouldBlock(needed: .memory) }
+
         while true {
             let count = plan.prepareSlice(maxBytes: Self.sliceBytes)
             if count == 0 { return true }
+
             let slice = try Bytes(count: count) { (buffer) throws(StoreError) in try plan.writeSlice(into: buffer) }
             guard try slice.withUnsafeBytes({ (rows) throws(StoreError) in try Self.all(rows, match: compare) }) else {
                 return false

@@ -34,7 +34,7 @@ package enum RequestError: Error, Sendable, Hashable {
     case leaderChanged
     /// The leader that received the request has lost the leadership. The outcome of the request is unknown.
     case leaderFailed
-    /// The connection to the leader broke before it answered. The outcome of the request is unknown.
+    /// The connection to the leader broke before it responded. The outcome of the request is unknown.
     case connectionLost
     case badLeaderTransferee
     case notSupportedForLearner

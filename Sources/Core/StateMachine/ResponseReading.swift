@@ -2,10 +2,10 @@ package import MartletMVCC
 import MartletPrimitives
 import MartletWire
 
-/// A step of an answer: encoded fields, and the rows that follow them.
+/// A step of a response: encoded fields, and the rows that follow them.
 package struct ResponseStep: ~Copyable {
     package let fields: [UInt8]
-    /// The rows after the fields; nil if the answer ends with the fields.
+    /// The rows after the fields; nil if the response ends with the fields.
     package var plan: RangePlan?
 
     package init(fields: [UInt8], plan: consuming RangePlan?) {
@@ -14,7 +14,7 @@ package struct ResponseStep: ~Copyable {
     }
 }
 
-/// Reads the rows of a deferred answer in two passes. The first pass finds their lengths, because a protobuf message
+/// Reads the rows of a deferred response in two passes. The first pass finds their lengths, because a protobuf message
 /// begins with its length. The second pass returns the rows. Every range is planned twice, so that memory does not grow
 /// with the number of ranges. Owner: the reader's thread.
 ///
@@ -24,15 +24,16 @@ package final class ResponseReading {
     private let reader: StoreReader
     /// The length of the message or of the rows of each mark that has been measured.
     private var lengths: [Int] = []
-    /// The messages that have begun and not ended: their marks, and their offsets in the answer.
+    /// The messages that have begun and not ended: their marks, and their offsets in the response.
     private var open: [(mark: Int, start: Int)] = []
     /// The number of bytes that the measured marks add to the fields.
     private var added = 0
 
-    /// The next mark to return. `offset` counts the field bytes returned so far. `ending` holds the encoded `more` and
-    /// `count` that follow the last returned rows.
+    /// The next mark to return. After the last step it is one more than the number of marks.
     private var next = 0
+    /// The number of field bytes that were returned so far.
     private var offset = 0
+    /// The encoded `more` and `count` that follow the last returned rows.
     private var ending: [UInt8] = []
     /// The rows that the last call could not plan.
     package private(set) var blockedRows: DeferredRows?
@@ -44,7 +45,7 @@ package final class ResponseReading {
         lengths.reserveCapacity(answer.marks.count)
     }
 
-    /// The length of the answer. Valid when everything has been measured.
+    /// The length of the response. Valid when everything has been measured.
     package var length: Int { answer.fields.count + added }
 
     /// Provides the plan of `blockedRows`.
@@ -52,13 +53,17 @@ package final class ResponseReading {
 
     private func plan(_ rows: DeferredRows) throws(StoreError) -> RangePlan {
         if let plan = supplied.take() { return plan.take() }
-        do throws(StoreError) { return try rows.plan(with: reader) } catch {
+
+        do throws(StoreError) {
+            return try rows.plan(with: reader)
+        } catch {
+
             blockedRows = rows
             throw error
         }
     }
 
-    /// Measures the answer up to the end of the next rows. Returns false when everything has been measured.
+    /// Measures the response up to the end of the next rows. Returns false when everything has been measured.
     package func measureNext() throws(StoreError) -> Bool {
         while lengths.count < answer.marks.count {
             let mark = answer.marks[lengths.count]
@@ -88,10 +93,13 @@ package final class ResponseReading {
         return ProtoSize.message(number, count: lengths[index]) - lengths[index]
     }
 
-    /// Returns the next step of the answer; nil after the end. Everything must have been measured.
+    /// Returns the next step of the response; nil after the end. Everything must have been measured.
     package func nextStep() throws(StoreError) -> ResponseStep? {
         let start = (next, offset)
-        do throws(StoreError) { return try advance() } catch {
+        do throws(StoreError) {
+            return try advance()
+        } catch {
+
             (next, offset) = start
             throw error
         }
@@ -99,14 +107,19 @@ package final class ResponseReading {
 
     private func advance() throws(StoreError) -> ResponseStep? {
         if next > answer.marks.count { return nil }
+
         var fields: [UInt8] = []
         // The rows of the previous step end here.
-        if next > 0, case .rows(let rows) = answer.marks[next - 1].kind, rows.isRange { fields = ending }
+        if next > 0, case .rows(let rows) = answer.marks[next - 1].kind, rows.isRange {
+            fields = ending
+        }
+
         while next < answer.marks.count {
             let mark = answer.marks[next]
             fields += answer.fields[offset..<mark.offset]
             offset = mark.offset
             next += 1
+
             switch mark.kind {
             case .begin(let number): fields += Self.head(number, lengths[next - 1])
             case .end: break
@@ -116,6 +129,7 @@ package final class ResponseReading {
                 return ResponseStep(fields: fields, plan: plan)
             }
         }
+
         fields += answer.fields[offset...]
         next += 1
         return ResponseStep(fields: fields, plan: nil)
@@ -139,13 +153,14 @@ package final class ResponseReading {
         }.array
     }
 
-    /// Writes the whole answer, which has `length` bytes.
+    /// Writes the whole response, which has `length` bytes.
     package func writeAll(into buffer: UnsafeMutableRawBufferPointer) throws(StoreError) {
         var writer = ProtoWriter(buffer)
         var start = 0
         while var step = try nextStep() {
             step.fields.withUnsafeBytes { writer.raw($0) }
             start += step.fields.count
+
             guard var plan = step.plan.take() else { break }
             let end = start + plan.rowBytes
             try plan.writeAll(into: UnsafeMutableRawBufferPointer(rebasing: buffer[start..<end]))
@@ -157,9 +172,10 @@ package final class ResponseReading {
 }
 
 extension ApplyOutcome {
-    /// Reads all rows, for callers that need the answer in one piece.
+    /// Reads all rows, for callers that need the whole response in one buffer.
     package func complete(with makeReader: () throws(StoreError) -> StoreReader) throws(StoreError) -> ApplyOutcome {
         guard case .deferred(let answer) = self else { return self }
+
         let reading = ResponseReading(answer, with: try makeReader())
         while try reading.measureNext() {}
         return .response(

@@ -17,7 +17,7 @@ package struct StateHashMark: Sendable, Hashable {
 /// do not change it.
 ///
 /// There is a hash for each of the last few entries, some for earlier entries at a wider distance, and more at the
-/// distance `stride`. So members that are close to each other compare their newest entries, also soon after a restart,
+/// distance `stride`. So members that are close to each other compare their newest entries, even soon after a restart,
 /// and a member that lags still shares an index with the others.
 ///
 /// Threads: the apply thread adds hashes, any thread reads them.
@@ -35,8 +35,8 @@ package final class StateHashes: Sendable {
     }
 
     private let rings: Mutex<[Ring]>
-    /// True while the store is a copy of another member's that has not been seen to agree with all voters. Its hashes
-    /// then repeat any fault of its source, and prove nothing. The owner of the store's folder sets it.
+    /// True while the store is a copy of another member's store, and has not been seen to agree with all voters. Its
+    /// hashes then repeat any fault of its source, and prove nothing. The owner of the store's directory sets it.
     package let areOfCopy = Atomic<Bool>(false)
 
     /// - Parameter stride: The widest distance between two hashes, in log entries. It must be the same on all members.
@@ -52,7 +52,9 @@ package final class StateHashes: Sendable {
     package func note(index: LogIndex, hash: UInt32) {
         rings.withLock { rings in
             for place in rings.indices where index.rawValue % rings[place].stride == 0 {
-                if rings[place].marks.count == rings[place].countMax { rings[place].marks.removeFirst() }
+                if rings[place].marks.count == rings[place].countMax {
+                    rings[place].marks.removeFirst()
+                }
                 rings[place].marks.append(StateHashMark(index: index, hash: hash))
             }
         }
@@ -61,6 +63,8 @@ package final class StateHashes: Sendable {
     /// The current hashes, in ascending order of index.
     package var marks: [StateHashMark] {
         let all = rings.withLock { $0.flatMap(\.marks) }.sorted { $0.index < $1.index }
+
+        // An index can be in several rings, but is returned once.
         return all.enumerated().filter { $0 == 0 || all[$0 - 1].index != $1.index }.map(\.element)
     }
 }

@@ -10,18 +10,22 @@ extension StateMachine {
     /// - Throws: `.unreadable`.
     static func authTable(in store: Store) throws(StateMachineError) -> AuthTable {
         var records: [AuthTable.Record] = []
-        if let value = store.meta(MetaKeys.authEnabled) { records.append(.isEnabled(value.array == [1])) }
+        if let value = store.meta(MetaKeys.authEnabled) {
+            records.append(.isEnabled(value.array == [1]))
+        }
         if let value = store.meta(MetaKeys.authRevision) {
             guard let revision = MetaKeys.parseBigEndian(value) else {
                 throw .unreadable(key: MetaKeys.authRevision, detail: "its value is not a revision")
             }
             records.append(.revision(revision))
         }
+
         for prefix in [MetaKeys.authUserPrefix, MetaKeys.authRolePrefix] {
             for (key, value) in store.metaEntries(prefix: prefix) {
                 guard let number = MetaKeys.parseNumber(key, after: prefix) else {
                     throw .unreadable(key: key, detail: "its key contains no number")
                 }
+
                 do throws(WireError) {
                     records.append(
                         try value.withUnsafeBytes { (bytes) throws(WireError) -> AuthTable.Record in
@@ -32,21 +36,26 @@ extension StateMachine {
                 } catch { throw .unreadable(key: key, detail: "\(error)") }
             }
         }
+
         return AuthTable(stored: records)
     }
 
-    /// Carries out a request of `etcdserverpb.Auth`. All but `Authenticate` need the role `root`.
+    /// Runs a request of `etcdserverpb.Auth`. While authentication is enabled, all but `Authenticate` need the role
+    /// `root`.
     func changeAuth(
         _ fieldNumber: UInt32, _ bytes: UnsafeRawBufferPointer, by caller: Caller, now: UInt64
     ) throws(ApplyFailure) -> Bytes {
         if fieldNumber == InternalRaftRequest.FieldNumber.authenticate { return try authenticate(bytes, now: now) }
+
         if authorizer.table.isEnabled {
             try permitting { () throws(AuthError) in try authorizer.checkRoot(caller) }
         }
+
         try authorizer.change { (table) throws(ApplyFailure) in
             try change(&table, fieldNumber, bytes)
             for record in table.takeChanges() { persist(record) }
         }
+
         auth.publish(authorizer.table)
         return HeaderResponse(header: header(revision: store.currentRevision)).encoded()
     }
@@ -107,6 +116,7 @@ extension StateMachine {
         guard let hash = Base64.standard.decode(request.hashedPassword.array).map({ Bytes($0) }) else {
             throw .refused(.auth(.passwordNotExpected))
         }
+
         try permitting { () throws(AuthError) in
             if addsUser {
                 try table.addUser(request.name, password: hash, hasNoPassword: request.hasNoPassword)
@@ -125,6 +135,7 @@ extension StateMachine {
         else {
             throw .refused(.auth(.authenticationFailed))
         }
+
         // The token contains this entry's index. A member rejects it as unknown only after applying that index.
         let index = store.appliedIndex.rawValue + 1
         let token = Bytes(request.simpleToken.array + Array(".\(index)".utf8))
@@ -144,5 +155,9 @@ extension StateMachine {
 
 /// Runs a check or a change that may refuse the request.
 func permitting<T>(_ body: () throws(AuthError) -> T) throws(ApplyFailure) -> T {
-    do throws(AuthError) { return try body() } catch { throw .refused(.auth(error)) }
+    do throws(AuthError) {
+        return try body()
+    } catch {
+        throw .refused(.auth(error))
+    }
 }

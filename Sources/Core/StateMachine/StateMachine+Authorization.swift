@@ -22,7 +22,9 @@ extension StateMachine {
             try authorizeKeys(of: LeaseID(request.id), by: caller)
         case .compaction, .alarm:
             // Members compact and raise alarms without a user.
-            if caller != .anonymous { try permitting { () throws(AuthError) in try authorizer.checkRoot(caller) } }
+            if caller != .anonymous {
+                try permitting { () throws(AuthError) in try authorizer.checkRoot(caller) }
+            }
         case .none, .range, .leaseGrant, .leaseCheckpoint, .clusterVersionSet, .clusterMemberAttrSet, .downgradeInfoSet,
             .other:
             break
@@ -31,12 +33,14 @@ extension StateMachine {
 
     private func authorize(_ request: PutRequestView, by caller: Caller) throws(ApplyFailure) {
         try permitting { () throws(AuthError) in try authorizer.checkWrite(caller, key: request.key) }
+
         // Attaching a key to a lease needs the same permission as revoking the lease.
         if request.lease != 0 {
             try permitting { () throws(AuthError) in
                 try authorizer.checkAttaching(caller, to: request.lease) { lessor.keys(of: LeaseID(request.lease)) }
             }
         }
+
         if request.prevKv {
             try permitting { () throws(AuthError) in try authorizer.checkRead(caller, key: request.key) }
         }
@@ -56,6 +60,7 @@ extension StateMachine {
                 try authorizer.checkRead(caller, key: compare.key, end: compare.rangeEnd)
             }
         }
+
         for operation in request.success + request.failure {
             switch operation {
             case .range(let range):
@@ -73,6 +78,7 @@ extension StateMachine {
     /// Checks that `caller` may write all keys of a lease, because revoking the lease deletes them.
     private func authorizeKeys(of lease: LeaseID, by caller: Caller) throws(ApplyFailure) {
         if (try? authorizer.checkRoot(caller)) != nil { return }
+
         for key in lessor.keys(of: lease) {
             try permitting { () throws(AuthError) in
                 try key.withUnsafeBytes { (key) throws(AuthError) in try authorizer.checkWrite(caller, key: key) }

@@ -13,6 +13,7 @@ extension StateMachine {
 
     func alarm(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try AlarmRequest(decoding: bytes) }
+
         var concerned: [Alarm] = []
         switch request.action {
         case AlarmAction.get:
@@ -33,6 +34,7 @@ extension StateMachine {
             }
         default: throw .refused(.malformed)
         }
+
         return AlarmResponse(
             header: header(revision: store.currentRevision),
             alarms: concerned.map { AlarmMember(memberID: $0.member.rawValue, alarm: $0.kind.apiType) }
@@ -43,17 +45,20 @@ extension StateMachine {
     func downgrade(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try DowngradeInfo(decoding: bytes) }
         if request.enabled, store.meta(MetaKeys.downgrade) != nil { throw .refused(.downgradeInProgress) }
+
         store.setMeta(MetaKeys.downgrade, request.enabled ? Bytes(Array(request.targetVersion.utf8)) : nil)
         publish()
         return Bytes()
     }
 
-    /// Stores the name and the client URLs that a member publishes.
+    /// Stores the name, the client URLs and the key that a member publishes. A `LogRecord` arrives as such a request
+    /// too.
     func memberAttributes(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> Bytes {
         if let record = LogRecord(request: bytes) {
             keep(record)
             return Bytes()
         }
+
         let changed = try decoding { () throws(WireError) -> ClusterMember? in
             var reader = ProtoReader(bytes)
             var changed: ClusterMember?
@@ -62,13 +67,16 @@ extension StateMachine {
                 case .varint(1): changed = table[MemberID(try reader.uint64())]
                 case .bytes(2):
                     let attributes = try reader.bytes()
-                    if changed != nil { try MemberCodec.decodeAttributes(attributes, into: &changed!) }
+                    if changed != nil {
+                        try MemberCodec.decodeAttributes(attributes, into: &changed!)
+                    }
                 default: try reader.skip(tag)
                 }
             }
             return changed
         }
         guard let changed else { return Bytes() }
+
         table.publish(changed.id, name: changed.name, clientURLs: changed.clientURLs, key: changed.key)
         store.setMeta(MetaKeys.member(changed.id), MemberCodec.encode(changed))
         publish()

@@ -8,16 +8,22 @@ extension StateMachine {
     func put(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> ApplyOutcome {
         let request = try decoding { () throws(WireError) in try PutRequestView(decoding: bytes) }
         if alarms.contains(.noSpace), !SpaceQuota.isCompactionMark(request) { throw .refused(.noSpace) }
+
         defer { closeTally() }
         return try store.write { (transaction) throws(ApplyFailure) -> ApplyOutcome in
-            do throws(ApplyFailure) { try check(request, in: &transaction) } catch {
+            do throws(ApplyFailure) {
+                try check(request, in: &transaction)
+            } catch {
+
                 // Like etcd, count the lookup of a missing key as a range.
                 if case .refused(.keyNotFound) = error { tally.ranges += 1 }
                 throw error
             }
+
             let previous = try put(request, in: &transaction)
             let response = PutResponse(header: header(revision: transaction.readRevision))
             guard let previous else { return .response(response.encoded()) }
+
             var answer = ResponseBuilder()
             answer.add(previous)
             return answer.finish(header: response.header, in: store)
@@ -29,6 +35,7 @@ extension StateMachine {
         if request.lease != 0, lessor.record(of: LeaseID(request.lease)) == nil {
             throw .refused(.leaseNotFound)
         }
+
         guard request.ignoreValue || request.ignoreLease else { return }
         if transaction.current(request.key) == nil { throw .refused(.keyNotFound) }
     }
@@ -39,7 +46,10 @@ extension StateMachine {
     ) throws(ApplyFailure) -> DeferredRows? {
         // In these cases etcd reads the current record first, and counts that as a range.
         if request.ignoreValue || request.ignoreLease || request.prevKv { tally.ranges += 1 }
+
+        // The rows remember the point before the put, where the replaced version is still visible.
         let previous = request.prevKv ? DeferredRows(previous: 2, key: request.key, in: transaction) : nil
+
         var lease = LeaseID(request.lease)
         let replaced: CurrentVersion?
         if request.ignoreValue || request.ignoreLease {
@@ -51,6 +61,7 @@ extension StateMachine {
             }
             if request.ignoreLease { lease = kept.1 }
             let value = request.ignoreValue ? kept.0 : Bytes(copying: request.value)
+
             replaced = try storing { () throws(StoreError) in
                 try value.withUnsafeBytes { (value) throws(StoreError) in
                     try transaction.put(key: request.key, value: value, lease: lease)
@@ -61,6 +72,7 @@ extension StateMachine {
                 try transaction.put(key: request.key, value: request.value, lease: lease)
             }
         }
+
         if lease != .none {
             // Ignore errors. `check` has found a requested lease, and only this thread removes leases. A lease that
             // `ignoreLease` keeps may not exist any more.
@@ -68,6 +80,7 @@ extension StateMachine {
         } else if replaced?.hasLease == true {
             lessor.detach(key: Bytes(copying: request.key))
         }
+
         tally.puts += 1
         tally.putBytes += request.key.count + request.value.count
         return replaced == nil ? nil : previous
@@ -75,9 +88,11 @@ extension StateMachine {
 
     func deleteRange(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> ApplyOutcome {
         let request = try decoding { () throws(WireError) in try DeleteRangeRequestView(decoding: bytes) }
+
         defer { closeTally() }
         return try store.write { (transaction) throws(ApplyFailure) -> ApplyOutcome in
             let (deleted, previous) = try deleteRange(request, in: &transaction)
+
             var answer = ResponseBuilder()
             answer.number(2, deleted)
             if let previous { answer.add(previous) }
@@ -91,6 +106,7 @@ extension StateMachine {
     ) throws(ApplyFailure) -> (deleted: Int64, previous: DeferredRows?) {
         if request.prevKv { tally.ranges += 1 }
         tally.deletes += 1
+
         let previous =
             request.prevKv
             ? DeferredRows(previous: 3, key: request.key, end: request.rangeEnd, in: transaction) : nil
@@ -98,6 +114,7 @@ extension StateMachine {
             try transaction.deleteRange(key: request.key, end: request.rangeEnd)
         }
         if !result.leased.isEmpty { lessor.detach(ascending: result.leased) }
+
         return (Int64(result.deleted), result.deleted == 0 ? nil : previous)
     }
 

@@ -8,12 +8,14 @@ extension StateMachine {
     func leaseGrant(_ bytes: UnsafeRawBufferPointer, now: UInt64) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try LeaseGrantRequest(decoding: bytes) }
         if alarms.contains(.noSpace) { throw .refused(.noSpace) }
+
         let record: LeaseRecord
         do throws(LeaseError) {
             record = try lessor.grant(id: LeaseID(request.id), ttlSeconds: request.timeToLiveSeconds, now: now)
         } catch {
             throw .refused(RequestError(error))
         }
+
         store.setMeta(MetaKeys.lease(record.id), record.encoded(), isRoutine: true)
         return LeaseGrantResponse(
             header: header(revision: store.currentRevision), id: record.id.rawValue,
@@ -26,13 +28,24 @@ extension StateMachine {
         let request = try decoding { () throws(WireError) in try LeaseRevokeRequest(decoding: bytes) }
         let id = LeaseID(request.id)
         let keys: DeletedKeys
-        do throws(LeaseError) { keys = try lessor.revoke(id: id) } catch { throw .refused(RequestError(error)) }
+        do throws(LeaseError) {
+            keys = try lessor.revoke(id: id)
+        } catch {
+            throw .refused(RequestError(error))
+        }
+
         store.setMeta(MetaKeys.lease(id), nil, isRoutine: true)
+
         defer { closeTally() }
         tally.deletes += keys.count
         try store.write { (transaction) throws(ApplyFailure) in
-            do throws(StoreError) { try transaction.delete(keys) } catch { throw .broken(error) }
+            do throws(StoreError) {
+                try transaction.delete(keys)
+            } catch {
+                throw .broken(error)
+            }
         }
+
         return LeaseRevokeResponse(header: header(revision: store.currentRevision)).encoded()
     }
 

@@ -7,16 +7,20 @@ package import MartletWire
 extension StateMachine {
     func txn(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> ApplyOutcome {
         let request = try decoding { () throws(WireError) in try TxnRequestView(decoding: bytes) }
+
         defer { closeTally() }
         return try store.write { (transaction) throws(ApplyFailure) -> ApplyOutcome in
             var path = TxnPath()
             try decide(request, in: &transaction, path: &path)
+
             path.rewind()
             try check(request, in: &transaction, path: &path)
             path.rewind()
+
             // If the request can write, etcd evaluates the comparisons and checks in a separate transaction, which it
             // counts in its metrics.
             if request.mayWrite { closeTally() }
+
             var answer = ResponseBuilder()
             try execute(request, in: &transaction, path: &path, &answer)
             return answer.finish(header: header(revision: transaction.readRevision), in: store)
@@ -30,11 +34,18 @@ extension StateMachine {
         var succeeded = true
         for compare in request.compare where succeeded {
             tally.ranges += 1
-            do throws(StoreError) { succeeded = try compare.holds(in: transaction) } catch { throw .broken(error) }
+            do throws(StoreError) {
+                succeeded = try compare.holds(in: transaction)
+            } catch {
+                throw .broken(error)
+            }
         }
         path.record(succeeded)
+
         for operation in succeeded ? request.success : request.failure {
-            if case .txn(let nested) = operation { try decide(nested, in: &transaction, path: &path) }
+            if case .txn(let nested) = operation {
+                try decide(nested, in: &transaction, path: &path)
+            }
         }
     }
 
@@ -60,7 +71,7 @@ extension StateMachine {
         if range.revision < store.compactRevision { throw .refused(.compacted) }
     }
 
-    /// Executes a transaction and adds its answer, except for the header. The response of each range, put and delete
+    /// Executes a transaction and adds its response, except for the header. The response of each range, put and delete
     /// has a header with only a revision: that of this transaction once it has changed anything, and the previous one
     /// before. The response of a nested transaction has an empty header. Source: etcd.
     private func execute(
@@ -69,6 +80,7 @@ extension StateMachine {
     ) throws(ApplyFailure) {
         let succeeded = path.next()
         answer.bool(2, succeeded)
+
         for operation in succeeded ? request.success : request.failure {
             switch operation {
             case .range(let range):
@@ -130,17 +142,22 @@ extension CompareView {
     /// compares as all zeros, except that a VALUE comparison with it never holds.
     func holds(in transaction: borrowing WriteTransaction) throws(StoreError) -> Bool {
         if rangeEnd.count == 0 { return try holds(forKey: key, transaction.current(key), in: transaction) }
+
         var hasKeys = false
         var isMet = true
         var failure: StoreError?
         transaction.forEachCurrent(key: key, end: rangeEnd) { key, version in
             hasKeys = true
-            do throws(StoreError) { isMet = try holds(forKey: key, version, in: transaction) } catch {
+            do throws(StoreError) {
+                isMet = try holds(forKey: key, version, in: transaction)
+            } catch {
+
                 failure = error
                 isMet = false
             }
             return isMet
         }
+
         if let failure { throw failure }
         return hasKeys ? isMet : matches(existing: nil)
     }
@@ -151,6 +168,7 @@ extension CompareView {
         if readsRecords {
             return try transaction.withCurrentRecord(key, matches(existing:))
         }
+
         var view = KeyValueView()
         if let version {
             view.createRevision = version.createRevision
@@ -177,6 +195,7 @@ extension CompareView {
         case CompareTarget.lease: order = Self.order(record.lease, lease)
         default: order = 0
         }
+
         return switch result {
         case 0: order == 0
         case 1: order > 0

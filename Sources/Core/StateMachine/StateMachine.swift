@@ -1,10 +1,14 @@
-// The state machine applies committed requests, one after another, to the store, the leases, the alarms and the
-// members. It is deterministic: the same entries give the same state and the same answers on every member.
+// StateMachine: applies committed requests, one after another, to the store, the leases, the alarms, the members, and
+// the users and roles.
 //
-// Owner: the apply thread. Event loops read `published`, the store and the lessor. The last two are thread-safe.
+// Owner: the apply thread. Event loops read `published`, `auth`, the store and the lessor, which are thread-safe.
 //
-// Invariants: every change of leases, alarms and members is in the same store transaction as the entry that caused it.
-// A refused request changes nothing, because it is refused before its first change.
+// Invariants:
+// - Entries are applied in log order, without gaps. The same entries give the same state on every member.
+// - Every change of leases, alarms, members, users and roles is in the same store transaction as the entry that caused
+//   it.
+// - A refused request changes nothing, because it is refused before its first change. The exception is a member with a
+//   CORRUPT alarm, which applies writes and then reports a timeout.
 
 package import MartletAuth
 package import MartletLeasing
@@ -20,7 +24,7 @@ package enum ApplyOutcome: Sendable {
     /// A response with rows that have not been read yet. The member that received the request reads them.
     case deferred(DeferredResponse)
     case refused(RequestError)
-    /// The entry has no request, so nobody waits for an answer.
+    /// The entry has no request, so nobody waits for a response.
     case nothing
 }
 
@@ -97,12 +101,14 @@ package final class StateMachine: Sendable {
     package let identity: Identity
     /// A copy of the alarms and members for other threads. Updated when they change.
     package let published: Mutex<PublishedState>
-    /// A copy of the terms of the applied entries. It has a term before the store shows an entry of it. Any thread.
+    /// A copy of the terms of the applied entries. A term appears here before the store shows its first entry as
+    /// applied. Any thread.
     package let publishedTerms: Mutex<TermHistory>
     /// Hashes of the state at some applied indexes, for comparison with other members. Any thread.
     package let hashes: StateHashes
     /// Counts the operations that were executed. Any thread.
     package let operations = OperationCounts()
+
     // Only the apply thread uses these variables, which makes the unchecked access safe.
     nonisolated(unsafe) var alarms: AlarmTable
     nonisolated(unsafe) var table: MemberTable
@@ -113,8 +119,9 @@ package final class StateMachine: Sendable {
     nonisolated(unsafe) var tally = OperationTally()
     /// True if a CORRUPT alarm applies to this member: its state differs from that of the others.
     nonisolated(unsafe) private var isCorrupt = false
-    /// True if no request has been applied since the cluster was founded.
+    /// True if no request has been applied since the cluster was bootstrapped.
     nonisolated(unsafe) private var awaitsFirstRequest: Bool
+
     /// See `MetaKeys.bootstrap`; 0 while it is unknown. Any thread.
     package let bootstrap: Atomic<UInt64>
 
@@ -127,28 +134,35 @@ package final class StateMachine: Sendable {
         hashes = StateHashes(stride: hashStride)
         // The stored state can be compared with that of other members before anything is applied.
         if store.appliedIndex > .zero { hashes.note(index: store.appliedIndex, hash: store.stateHash) }
+
         let stored = Self.bootstrap(in: store)
         bootstrap = Atomic(stored ?? 0)
         awaitsFirstRequest = stored == 0
+
         let storedTerms = store.meta(MetaKeys.terms).flatMap(TermHistory.init) ?? TermHistory()
         terms = storedTerms
         publishedTerms = Mutex(storedTerms)
+
         self.store = store
         self.lessor = lessor
         self.identity = identity
         alarms = AlarmTable(store: store)
         table = try Self.members(in: store)
+
         let users = try Self.authTable(in: store)
         authorizer = Authorizer(users)
         auth = PublishedAuth(users)
+
         do {
             try lessor.restore(store.metaEntries(prefix: MetaKeys.leasePrefix).map(\.value))
         } catch {
             throw .unreadable(key: MetaKeys.leasePrefix, detail: "\(error)")
         }
+
         let state = PublishedState(alarms, table, store)
         isCorrupt = state.isCorrupt(identity.memberID)
         published = Mutex(state)
+
         do {
             try store.forEachLeasedKey { key, lease in
                 // Ignore a key whose lease does not exist. Revoking a lease deletes its keys, so this can only happen
@@ -160,7 +174,7 @@ package final class StateMachine: Sendable {
         }
     }
 
-    /// The value of `MetaKeys.bootstrap` in the store; nil if an earlier version founded the cluster.
+    /// The value of `MetaKeys.bootstrap` in the store; nil if an earlier version bootstrapped the cluster.
     package static func bootstrap(in store: Store) -> UInt64? {
         store.meta(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian)
     }
@@ -176,10 +190,14 @@ package final class StateMachine: Sendable {
     package static func members(in store: Store) throws(StateMachineError) -> MemberTable {
         var members: [ClusterMember] = []
         for (key, value) in store.metaEntries(prefix: MetaKeys.memberPrefix) {
-            do { members.append(try MemberCodec.decode(value)) } catch {
+            do {
+                members.append(try MemberCodec.decode(value))
+            } catch {
+
                 throw .unreadable(key: key, detail: "\(error)")
             }
         }
+
         var removed: [MemberID] = []
         for (key, _) in store.metaEntries(prefix: MetaKeys.removedPrefix) {
             guard let id = MetaKeys.parseRemoved(key) else {
@@ -187,6 +205,7 @@ package final class StateMachine: Sendable {
             }
             removed.append(id)
         }
+
         return MemberTable(members: members, removed: removed)
     }
 
@@ -199,13 +218,15 @@ package final class StateMachine: Sendable {
 
     /// Applies one committed entry. Entries must come in log order, without gaps.
     ///
-    /// - Parameter now: Monotonic time in nanoseconds, for lease deadlines. Only the leader uses it.
+    /// - Parameter now: Monotonic time in nanoseconds, for the deadlines of leases and of simple tokens.
     /// - Throws: An error after which the store cannot be trusted. The process must stop.
     package func apply(index: LogIndex, term: Term, payload: Bytes, now: UInt64) throws(StoreError) -> Applied {
         invariant(
             index.rawValue == store.appliedIndex.rawValue + 1, "entry \(index) does not follow \(store.appliedIndex)")
+
         self.term = term
         let result = try apply(payload, now: now)
+
         if awaitsFirstRequest, result.requestID != 0 {
             awaitsFirstRequest = false
             store.setMeta(MetaKeys.bootstrap, Bytes(MetaKeys.bigEndian(result.requestID)))
@@ -215,7 +236,8 @@ package final class StateMachine: Sendable {
             // can only be compared from the first request of this cluster on.
             store.restartStateHash()
         }
-        // Skipped after an error, because an entry that was applied partly must not be persisted as applied.
+
+        // An error skips this call, because an entry that was applied partly must not be persisted as applied.
         close(index: index, term: term)
         return result
     }
@@ -227,23 +249,28 @@ package final class StateMachine: Sendable {
             store.setMeta(MetaKeys.terms, terms.encoded)
             publishedTerms.withLock { $0 = terms }
         }
+
         store.entryApplied(index: index, term: term)
         hashes.note(index: index, hash: store.stateHash)
     }
 
     private func apply(_ payload: Bytes, now: UInt64) throws(StoreError) -> Applied {
         guard !payload.isEmpty else { return Applied(requestID: 0, outcome: .nothing) }
+
         return try payload.withUnsafeBytes { (bytes) throws(StoreError) -> Applied in
             var requestID: UInt64 = 0
             var isSecret = false
             do throws(ApplyFailure) {
                 let request = try decoding { () throws(WireError) in try InternalRaftRequestView(decoding: bytes) }
                 requestID = request.id
-                // A corrupt member applies all requests, but must not answer from its wrong state. It reports the
-                // outcome as unknown.
+
+                // A corrupt member applies all requests, but must not respond from its wrong state. It reports a
+                // timeout, which tells the client that the outcome is unknown.
                 isSecret = isCorrupt && request.body.dependsOnStore
+
                 let caller = Caller(name: Bytes(copying: request.userName), revision: request.authRevision)
                 if authorizer.table.isEnabled { try authorize(request.body, by: caller) }
+
                 let response = try dispatch(request.body, by: caller, now: now)
                 return Applied(requestID: requestID, outcome: isSecret ? .refused(.timeout) : response)
             } catch {
@@ -286,7 +313,7 @@ package final class StateMachine: Sendable {
 }
 
 extension InternalRaftRequestView.Body {
-    /// True if the answer depends on the contents of the store or the lessor.
+    /// True if the response depends on the contents of the store or the lessor.
     fileprivate var dependsOnStore: Bool {
         switch self {
         case .put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke: true
@@ -311,12 +338,19 @@ package enum StateMachineError: Error, CustomStringConvertible {
 /// Decodes a part of a request. Admission has checked client requests before, so an error means that the bytes have
 /// another origin. The request is refused.
 func decoding<T>(_ body: () throws(WireError) -> T) throws(ApplyFailure) -> T {
-    do throws(WireError) { return try body() } catch { throw .refused(.malformed) }
+    do throws(WireError) {
+        return try body()
+    } catch {
+        throw .refused(.malformed)
+    }
 }
 
 /// Runs a store call. Converts its errors into refusals, or into `.broken` if the store has failed.
 func storing<T: ~Copyable>(_ body: () throws(StoreError) -> T) throws(ApplyFailure) -> T {
-    do throws(StoreError) { return try body() } catch {
+    do throws(StoreError) {
+        return try body()
+    } catch {
+
         switch error {
         case .compacted: throw .refused(.compacted)
         case .futureRevision: throw .refused(.futureRevision)

@@ -13,7 +13,7 @@ package struct TermHistory: Equatable, Sendable {
 
     package init() {}
 
-    /// Nil for bytes that `encoded` did not make.
+    /// Decodes the result of `encoded`. Returns nil if the length is wrong.
     package init?(_ bytes: Bytes) {
         guard bytes.count % Self.termBytes == 0 else { return nil }
         firsts = bytes.withUnsafeBytes { buffer in

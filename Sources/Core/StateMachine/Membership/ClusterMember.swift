@@ -11,7 +11,7 @@ package struct ClusterMember: Sendable, Equatable {
         case server = 0
         /// It votes and keeps all data, and leads only until a server can. It runs on a host with the package.
         case storeOnlyHost = 1
-        /// The same in a container. Only advice tells the two apart.
+        /// Like `storeOnlyHost`, but it runs in a container. The two differ only in the advice that messages give.
         case storeOnlyContainer = 2
     }
 

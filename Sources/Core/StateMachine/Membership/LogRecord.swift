@@ -4,9 +4,9 @@ import MartletWire
 
 /// An entry by which the cluster remembers a fact about the members' logs.
 ///
-/// On the wire it is a request to publish attributes that names no member. Every release applies such a request as
-/// nothing, and the stored fact is part of no hash, so members of different releases stay equal. The fact is in field
-/// 100 or 101 of that request.
+/// On the wire it is a request to publish attributes that names no member. Releases that do not know the fact ignore
+/// such a request, and the stored fact is part of no hash, so members of different releases stay equal. The fact is in
+/// field 100 or 101 of that request.
 package enum LogRecord: Equatable, Sendable {
     /// The member recovers, and its log will reach this entry. A log that ends earlier is from before the recovery.
     case fence(MemberID)
@@ -24,6 +24,7 @@ package enum LogRecord: Equatable, Sendable {
             case .fence(let member): (Self.fenceField, Bytes(MetaKeys.bigEndian(member.rawValue)))
             case .pair(let pair): (Self.pairField, pair)
             }
+
         let body = Bytes(count: ProtoSize.bytes(field, count: value.count)) { buffer in
             var writer = ProtoWriter(buffer)
             writer.bytes(field, value)
@@ -36,6 +37,7 @@ package enum LogRecord: Equatable, Sendable {
     /// Returns nil for any other entry.
     package init?(_ entry: Entry) {
         guard entry.kind == .normal, !entry.payload.isEmpty, entry.payload[0] == Self.firstByte else { return nil }
+
         let record: LogRecord? = entry.payload.withUnsafeBytes { bytes in
             guard case .clusterMemberAttrSet(let body)? = try? InternalRaftRequestView(decoding: bytes).body else {
                 return nil
@@ -50,6 +52,7 @@ package enum LogRecord: Equatable, Sendable {
         var reader = ProtoReader(request)
         guard let tag = try? reader.nextField(), tag.wireType == .lengthDelimited, let bytes = try? reader.bytes()
         else { return nil }
+
         let value = Bytes(copying: bytes)
         if tag == .bytes(Self.fenceField), let member = MetaKeys.parseBigEndian(value) {
             self = .fence(MemberID(member))
@@ -62,15 +65,16 @@ package enum LogRecord: Equatable, Sendable {
 }
 
 extension MemberTable {
-    /// Names the present two voters, and differs from the name of any earlier two; nil with another number of voters.
+    /// Identifies the current pair of voters. The value differs from that of any earlier pair. It is nil unless the
+    /// cluster has exactly two voters.
     package func pair(clusterID: UInt64) -> Bytes? {
         guard voters.count == 2 else { return nil }
         return Bytes(([clusterID, UInt64(removed.count)] + voters.map(\.rawValue)).flatMap(MetaKeys.bigEndian))
     }
 }
 
-/// The stored facts name their cluster. A restore keeps them, also a restore by a release that does not know them, but
-/// it gives the cluster another ID and begins the log anew.
+/// The stored facts contain the ID of their cluster. A restore keeps them, even if its release does not know them. But
+/// it gives the cluster another ID and a new log, so the old facts no longer match.
 extension StateMachine {
     /// The last fence that the cluster has applied for a member; zero if it has never recovered. Apply thread.
     package static func fence(of member: MemberID, in store: Store, clusterID: UInt64) -> EntryID {

@@ -42,6 +42,7 @@ package struct MemberChange: Sendable, Equatable {
         var member = ClusterMember(id: single.member, name: "", peerURLs: [])
         var learnersMax: UInt64 = 0
         var isPromotion = false
+
         switch change {
         case .add(let added, let most):
             member = added
@@ -50,6 +51,7 @@ package struct MemberChange: Sendable, Equatable {
         case .remove: break
         case .update(_, let peerURLs): member.peerURLs = peerURLs
         }
+
         let encoded = MemberCodec.encode(member)
         let size =
             ProtoSize.uint64(1, requestID) + ProtoSize.message(2, count: encoded.count)
@@ -72,10 +74,12 @@ package struct MemberChange: Sendable, Equatable {
             let step = UInt8(exactly: record.changes[0].type).flatMap(ConfigurationChange.Step.init(rawValue:)),
             let context = try? Context(decoding: record.context)
         else { return nil }
+
         let id = MemberID(record.changes[0].nodeID)
         guard let member = context.member, member.id == id, id != .none,
             member.isLearner == (step == .addLearner)
         else { return nil }
+
         requestID = context.requestID
         switch step {
         case .addVoter where context.isPromotion: change = .promote(id)

@@ -5,7 +5,7 @@ package import MartletWire
 /// (field 2: peer URLs, learner) and `Attributes` (field 3: name, client URLs). Martlet adds the member's key
 /// to `Attributes` and its role to `RaftAttributes`, and omits an empty key and the role of a server.
 package enum MemberCodec {
-    /// Far from etcd's numbers.
+    /// Martlet's own fields have high numbers, so that they do not collide with future fields of etcd.
     private static let keyField: UInt32 = 100
     private static let roleField: UInt32 = 101
 
@@ -13,6 +13,7 @@ package enum MemberCodec {
         let raft = attributes(texts: [(1, member.peerURLs)], flag: member.isLearner ? 2 : nil, role: member.role)
         let own = attributes(
             texts: [(1, member.name.isEmpty ? [] : [member.name]), (2, member.clientURLs)], flag: nil, key: member.key)
+
         let size =
             ProtoSize.uint64(1, member.id.rawValue) + ProtoSize.message(2, count: raft.count)
             + ProtoSize.message(3, count: own.count)
@@ -48,6 +49,7 @@ package enum MemberCodec {
         member.name = ""
         member.clientURLs = []
         member.key = []
+
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {
@@ -95,6 +97,7 @@ package enum MemberCodec {
         for (number, values) in texts {
             for value in values { size += ProtoSize.message(number, count: value.utf8.count) }
         }
+
         return Bytes(count: size) { buffer in
             var writer = ProtoWriter(buffer)
             for (number, values) in texts {

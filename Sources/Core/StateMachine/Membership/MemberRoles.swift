@@ -5,7 +5,7 @@ import MartletWire
 /// field that etcd's clients skip: one for each such member, with its ID and role as `MemberCodec` encodes them. A
 /// cluster of servers sends none.
 package enum MemberRoles {
-    /// Far from etcd's numbers.
+    /// The number is high, so that it does not collide with future fields of etcd.
     private static let field: UInt32 = 100
 
     /// The bytes that follow the response.
@@ -15,6 +15,7 @@ package enum MemberRoles {
             brief.role = member.role
             return MemberCodec.encode(brief)
         }
+
         return Bytes(count: records.reduce(0) { $0 + ProtoSize.message(field, count: $1.count) }) { buffer in
             var writer = ProtoWriter(buffer)
             for record in records { writer.message(field, record) }
@@ -32,6 +33,7 @@ package enum MemberRoles {
                     try reader.skip(tag)
                     continue
                 }
+
                 let member: ClusterMember = try MemberCodec.decode(Bytes(copying: try reader.bytes()))
                 roles[member.id] = member.role
             }

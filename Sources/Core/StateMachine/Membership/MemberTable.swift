@@ -48,6 +48,7 @@ package struct MemberTable: Sendable, Equatable {
         case .remove(let id):
             let position = try position(of: id)
             if voters == [id] { throw .notEnoughStarted }
+
             members.remove(at: position)
             removed.append(id)
             removed.sort()
@@ -70,7 +71,9 @@ package struct MemberTable: Sendable, Equatable {
         if member.id == .none || removed.contains(member.id) { throw .memberNotFound }
         if self[member.id] != nil { throw .memberExists }
         try checkURLs(member.peerURLs, except: member.id)
+
         if member.isLearner, learnersMax > 0, learners.count >= learnersMax { throw .tooManyLearners }
+
         let place = members.firstIndex { $0.id > member.id } ?? members.count
         members.insert(member, at: place)
     }

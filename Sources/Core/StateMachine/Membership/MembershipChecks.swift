@@ -33,15 +33,18 @@ package enum MembershipChecks {
         if situation.isStrict {
             let voters = situation.table.members.filter { !$0.isLearner }
             let started = voters.count(where: \.isStarted)
+
             // A cluster of one may grow, because the second member cannot start before it has been added.
             let growsFromOne = voters.count == 1 && started == 1
             // A learner does not change the quorum.
             if !member.isLearner, !growsFromOne, started < quorum(of: voters.count + 1) { throw .notEnoughStarted }
+
             // The new member counts as disconnected, even if it is a learner, because it will be promoted. A cluster of
             // one has no other member that could fail.
             let connected = voters.count { situation.connected.contains($0.id) }
             if voters.count > 1, connected < quorum(of: voters.count + 1) { throw .unhealthy }
         }
+
         var table = situation.table
         try table.apply(.add(member, learnersMax: situation.learnersMax))
     }
@@ -52,12 +55,14 @@ package enum MembershipChecks {
             let voters = situation.table.members.filter { !$0.isLearner }
             let others = voters.filter { $0.id != id }
             if others.count(where: \.isStarted) < quorum(of: others.count) { throw .notEnoughStarted }
+
             // The removal of a member that is down does not weaken the working quorum.
             if situation.active.contains(id) {
                 let connected = voters.count { situation.connected.contains($0.id) }
                 if connected - 1 < 1 + (voters.count - 1) / 2 { throw .unhealthy }
             }
         }
+
         var table = situation.table
         try table.apply(.remove(id))
     }
@@ -74,11 +79,14 @@ package enum MembershipChecks {
     package static func promote(_ id: MemberID, _ situation: Situation) throws(MembershipError) {
         var table = situation.table
         try table.apply(.promote(id))
+
         let own = situation.match[situation.leader]?.rawValue ?? 0
         let match = situation.match[id]?.rawValue ?? 0
+
         // etcd computes this in floating point, which loses digits of large indexes.
         let (needed, rest) = own.quotientAndRemainder(dividingBy: 100)
         if match < needed * learnerReadyPercent + rest * learnerReadyPercent / 100 { throw .learnerNotReady }
+
         if situation.isStrict {
             let voters = situation.table.members.filter { !$0.isLearner }
             if voters.count(where: \.isStarted) + 1 < quorum(of: voters.count + 1) { throw .notEnoughStarted }

@@ -1,5 +1,5 @@
-/// The reason why a change of the membership is refused. `description` is etcd's text, without its prefix `etcdserver:
-/// `. Source: docs/internals/etcd-behaviour.md, section 2.
+/// The reason why a change of the membership is refused. `description` is etcd's text, without its prefix
+/// `etcdserver: `. Source: docs/internals/etcd-behaviour.md, section 2.
 package enum MembershipError: Error, Sendable, Hashable, CaseIterable, CustomStringConvertible {
     case memberExists
     case peerURLExists

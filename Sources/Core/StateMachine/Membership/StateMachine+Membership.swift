@@ -7,7 +7,7 @@ package import MartletWire
 extension StateMachine {
     /// Applies a committed entry that changes the configuration. Use `apply` for all other entries.
     ///
-    /// - Returns: The answer, and the change that Raft must apply (`ReplicaEvent.changeApplied`). The change is nil if
+    /// - Returns: The outcome, and the change that Raft must apply (`ReplicaEvent.changeApplied`). The change is nil if
     ///   it is refused; every member decides alike.
     /// - Throws: The errors of `apply`.
     package func applyChange(
@@ -16,18 +16,23 @@ extension StateMachine {
         invariant(
             index.rawValue == store.appliedIndex.rawValue + 1, "entry \(index) does not follow \(store.appliedIndex)")
         invariant(kind.changesConfiguration, "entry \(index) changes no configuration")
+
         self.term = term
         defer { close(index: index, term: term) }
+
         guard kind == .configurationChangeV2, !payload.isEmpty,
             let request = payload.withUnsafeBytes({ MemberChange(decoding: $0) })
         else { return (Applied(requestID: 0, outcome: .nothing), nil) }
+
         do throws(MembershipError) {
             try table.apply(request.change)
         } catch {
             return (Applied(requestID: request.requestID, outcome: .refused(.membership(error))), nil)
         }
+
         store(request.change)
         publish()
+
         let answer = Applied(requestID: request.requestID, outcome: .response(response(to: request.change)))
         return (answer, request.configurationChange)
     }
@@ -56,6 +61,7 @@ extension StateMachine {
         guard case .add(let added, _) = change else {
             return MemberListResponse(header: header, members: members).encoded()
         }
+
         let member = MartletWire.Member(added)
         var size = ProtoSize.message(1, header) + ProtoSize.message(2, member)
         for member in members { size += ProtoSize.message(3, member) }
