@@ -33,7 +33,9 @@ extension StateMachine {
                                 ? .user(number, try StoredUser(decoding: bytes))
                                 : .role(number, try StoredRole(decoding: bytes))
                         })
-                } catch { throw .unreadable(key: key, detail: "\(error)") }
+                } catch {
+                    throw .unreadable(key: key, detail: "\(error)")
+                }
             }
         }
 
