@@ -82,7 +82,15 @@ package struct DeferredRows: Sendable {
     }
 }
 
-/// Builds an answer while its request is applied.
+/// The field numbers of `etcdserverpb.ResponseOp`.
+enum ResponseOpField {
+    static let range: UInt32 = 1
+    static let put: UInt32 = 2
+    static let deleteRange: UInt32 = 3
+    static let txn: UInt32 = 4
+}
+
+/// Builds a response while its request is applied.
 struct ResponseBuilder {
     private var fields: [UInt8] = []
     private var marks: [DeferredResponse.Mark] = []

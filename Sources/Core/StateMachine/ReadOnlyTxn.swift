@@ -48,7 +48,9 @@ private struct ReadOnlyTxn {
         var header = header
         header.revision = pin.revision
 
-        let (store, pin) = (store, pin)
+        // A range that names an older revision needs a pin of its own.
+        let store = self.store
+        let pin = self.pin
         return try answer.finish(header: header) { (oldest) throws(ApplyFailure) -> HistoryPin in
             if oldest >= pin.revision { return pin }
             return try storing { () throws(StoreError) in try store.pinIfReadable(oldest) }
@@ -75,9 +77,10 @@ private struct ReadOnlyTxn {
 
                 tally.ranges += 1
                 let response = RangeResponse(header: ResponseHeader(revision: pin.revision))
-                answer.operation(1, response, DeferredRows(range, current: ReadPoint(pin.revision)))
+                let rows = DeferredRows(range, current: ReadPoint(pin.revision))
+                answer.operation(ResponseOpField.range, response, rows)
             case .txn(let nested):
-                try answer.operation(4) { (answer) throws(ApplyFailure) in
+                try answer.operation(ResponseOpField.txn) { (answer) throws(ApplyFailure) in
                     answer.message(1, ResponseHeader())
                     try execute(nested, &answer)
                 }
@@ -102,9 +105,8 @@ private struct ReadOnlyTxn {
             if count == 0 { return true }
 
             let slice = try Bytes(count: count) { (buffer) throws(StoreError) in try plan.writeSlice(into: buffer) }
-            guard try slice.withUnsafeBytes({ (rows) throws(StoreError) in try Self.all(rows, match: compare) }) else {
-                return false
-            }
+            let allMatch = try slice.withUnsafeBytes { (rows) throws(StoreError) in try Self.all(rows, match: compare) }
+            if !allMatch { return false }
         }
     }
 

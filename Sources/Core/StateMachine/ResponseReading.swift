@@ -95,12 +95,15 @@ package final class ResponseReading {
 
     /// Returns the next step of the response; nil after the end. Everything must have been measured.
     package func nextStep() throws(StoreError) -> ResponseStep? {
-        let start = (next, offset)
+        let nextBefore = next
+        let offsetBefore = offset
         do throws(StoreError) {
             return try advance()
         } catch {
 
-            (next, offset) = start
+            // The caller repeats the step after `.wouldBlock`.
+            next = nextBefore
+            offset = offsetBefore
             throw error
         }
     }

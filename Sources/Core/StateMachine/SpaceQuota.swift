@@ -62,12 +62,17 @@ package struct SpaceQuota: Sendable {
     /// is accepted by a full store, like the compaction itself. If it were refused, no API server would compact, and
     /// the store would stay full.
     package static func isCompactionMark(_ request: PutRequestView) -> Bool {
-        let (key, value) = (request.key, request.value)
+        let key = request.key
+        let value = request.value
+        guard value.count <= compactionValueBytesMax, !request.ignoreValue else { return false }
+
         let name = UnsafeRawBufferPointer(start: compactionKey.utf8Start, count: compactionKey.utf8CodeUnitCount)
-        guard value.count <= compactionValueBytesMax, !request.ignoreValue, key.count >= name.count,
-            key.count <= compactionKeyBytesMax,
-            compareBytes(UnsafeRawBufferPointer(rebasing: key[(key.count - name.count)...]), name) == 0
-        else { return false }
+        guard key.count >= name.count, key.count <= compactionKeyBytesMax else { return false }
+
+        let suffix = UnsafeRawBufferPointer(rebasing: key[(key.count - name.count)...])
+        guard compareBytes(suffix, name) == 0 else { return false }
+
+        // The value must consist of ASCII digits.
         return value.allSatisfy { (0x30...0x39).contains($0) }
     }
 }

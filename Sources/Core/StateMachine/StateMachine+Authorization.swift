@@ -77,7 +77,8 @@ extension StateMachine {
 
     /// Checks that `caller` may write all keys of a lease, because revoking the lease deletes them.
     private func authorizeKeys(of lease: LeaseID, by caller: Caller) throws(ApplyFailure) {
-        if (try? authorizer.checkRoot(caller)) != nil { return }
+        let isRoot = (try? authorizer.checkRoot(caller)) != nil
+        if isRoot { return }
 
         for key in lessor.keys(of: lease) {
             try permitting { () throws(AuthError) in

@@ -54,13 +54,13 @@ extension StateMachine {
         let replaced: CurrentVersion?
         if request.ignoreValue || request.ignoreLease {
             // Copy the parts that are kept, because the put replaces the record.
-            let kept = try storing { () throws(StoreError) in
+            let (keptValue, keptLease) = try storing { () throws(StoreError) in
                 try transaction.withCurrentRecord(request.key) { (current) -> (Bytes, LeaseID) in
                     (current.map { Bytes(copying: $0.value) } ?? Bytes(), LeaseID(current?.lease ?? 0))
                 }
             }
-            if request.ignoreLease { lease = kept.1 }
-            let value = request.ignoreValue ? kept.0 : Bytes(copying: request.value)
+            if request.ignoreLease { lease = keptLease }
+            let value = request.ignoreValue ? keptValue : Bytes(copying: request.value)
 
             replaced = try storing { () throws(StoreError) in
                 try value.withUnsafeBytes { (value) throws(StoreError) in

@@ -52,7 +52,8 @@ extension StateMachine {
     private func check(
         _ request: TxnRequestView, in transaction: inout WriteTransaction, path: inout TxnPath
     ) throws(ApplyFailure) {
-        for operation in path.next() ? request.success : request.failure {
+        let succeeded = path.next()
+        for operation in succeeded ? request.success : request.failure {
             switch operation {
             case .range(let range): try check(range, in: transaction)
             case .put(let put):
@@ -86,17 +87,19 @@ extension StateMachine {
             case .range(let range):
                 tally.ranges += 1
                 let header = ResponseHeader(revision: transaction.readRevision)
-                answer.operation(1, RangeResponse(header: header), DeferredRows(range, in: transaction))
+                let rows = DeferredRows(range, in: transaction)
+                answer.operation(ResponseOpField.range, RangeResponse(header: header), rows)
             case .put(let put):
                 let previous = try self.put(put, in: &transaction)
                 let header = ResponseHeader(revision: transaction.readRevision)
-                answer.operation(2, PutResponse(header: header), previous)
+                answer.operation(ResponseOpField.put, PutResponse(header: header), previous)
             case .deleteRange(let delete):
                 let (deleted, previous) = try deleteRange(delete, in: &transaction)
                 let header = ResponseHeader(revision: transaction.readRevision)
-                answer.operation(3, DeleteRangeResponse(header: header, deleted: deleted), previous)
+                let response = DeleteRangeResponse(header: header, deleted: deleted)
+                answer.operation(ResponseOpField.deleteRange, response, previous)
             case .txn(let nested):
-                try answer.operation(4) { (answer) throws(ApplyFailure) in
+                try answer.operation(ResponseOpField.txn) { (answer) throws(ApplyFailure) in
                     answer.message(1, ResponseHeader())
                     try execute(nested, in: &transaction, path: &path, &answer)
                 }
@@ -180,7 +183,7 @@ extension CompareView {
 
     /// Compares a record that may not exist.
     func matches(existing record: KeyValueView?) -> Bool {
-        guard let record else { return target == CompareTarget.value ? false : matches(KeyValueView()) }
+        guard let record else { return target != CompareTarget.value && matches(KeyValueView()) }
         return matches(record)
     }
 
@@ -197,15 +200,26 @@ extension CompareView {
         }
 
         return switch result {
-        case 0: order == 0
-        case 1: order > 0
-        case 2: order < 0
-        case 3: order != 0
+        case CompareResult.equal: order == 0
+        case CompareResult.greater: order > 0
+        case CompareResult.less: order < 0
+        case CompareResult.notEqual: order != 0
         default: true
         }
     }
 
-    private static func order(_ a: Int64, _ b: Int64) -> Int { a == b ? 0 : (a < b ? -1 : 1) }
+    private static func order(_ a: Int64, _ b: Int64) -> Int {
+        if a == b { return 0 }
+        return a < b ? -1 : 1
+    }
+}
+
+/// `etcdserverpb.Compare.CompareResult`.
+private enum CompareResult {
+    static let equal: Int32 = 0
+    static let greater: Int32 = 1
+    static let less: Int32 = 2
+    static let notEqual: Int32 = 3
 }
 
 /// `etcdserverpb.Compare.CompareTarget`.

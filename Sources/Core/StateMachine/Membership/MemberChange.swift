@@ -76,9 +76,10 @@ package struct MemberChange: Sendable, Equatable {
         else { return nil }
 
         let id = MemberID(record.changes[0].nodeID)
-        guard let member = context.member, member.id == id, id != .none,
-            member.isLearner == (step == .addLearner)
-        else { return nil }
+        guard let member = context.member else { return nil }
+
+        let matchesStep = member.id == id && id != .none && member.isLearner == (step == .addLearner)
+        guard matchesStep else { return nil }
 
         requestID = context.requestID
         switch step {

@@ -72,10 +72,11 @@ package struct MemberTable: Sendable, Equatable {
         if self[member.id] != nil { throw .memberExists }
         try checkURLs(member.peerURLs, except: member.id)
 
-        if member.isLearner, learnersMax > 0, learners.count >= learnersMax { throw .tooManyLearners }
+        let exceedsLearnerLimit = member.isLearner && learnersMax > 0 && learners.count >= learnersMax
+        if exceedsLearnerLimit { throw .tooManyLearners }
 
-        let place = members.firstIndex { $0.id > member.id } ?? members.count
-        members.insert(member, at: place)
+        let position = members.firstIndex { $0.id > member.id } ?? members.count
+        members.insert(member, at: position)
     }
 
     private func position(of id: MemberID) throws(MembershipError) -> Int {

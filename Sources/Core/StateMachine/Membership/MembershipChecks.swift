@@ -59,7 +59,7 @@ package enum MembershipChecks {
             // The removal of a member that is down does not weaken the working quorum.
             if situation.active.contains(id) {
                 let connected = voters.count { situation.connected.contains($0.id) }
-                if connected - 1 < 1 + (voters.count - 1) / 2 { throw .unhealthy }
+                if connected - 1 < quorum(of: voters.count - 1) { throw .unhealthy }
             }
         }
 
@@ -84,8 +84,9 @@ package enum MembershipChecks {
         let match = situation.match[id]?.rawValue ?? 0
 
         // etcd computes this in floating point, which loses digits of large indexes.
-        let (needed, rest) = own.quotientAndRemainder(dividingBy: 100)
-        if match < needed * learnerReadyPercent + rest * learnerReadyPercent / 100 { throw .learnerNotReady }
+        let (hundreds, rest) = own.quotientAndRemainder(dividingBy: 100)
+        let neededIndex = hundreds * learnerReadyPercent + rest * learnerReadyPercent / 100
+        if match < neededIndex { throw .learnerNotReady }
 
         if situation.isStrict {
             let voters = situation.table.members.filter { !$0.isLearner }
