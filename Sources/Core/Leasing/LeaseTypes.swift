@@ -14,8 +14,9 @@ package struct LessorConfiguration: Sendable {
     package var detachedKeysMax = 2048
     /// The time after which a lease that was offered for revocation, but was not revoked, is offered again.
     package var revokeRetryNanoseconds: UInt64 = 3_000_000_000
-    /// The longest wait of an expired lease without keys for another write, and the shortest time to live of such a lease.
+    /// The longest time for which the revocation of an expired lease without keys waits for another write.
     package var deferralNanoseconds: UInt64 = 2_000_000_000
+    /// The revocation of a lease is deferred only if its TTL is at least this many seconds.
     package var deferredSecondsMin: Int64 = .max
     /// The interval at which the remaining time of a long lease is saved through the log; 0 turns checkpoints off.
     package var checkpointIntervalNanoseconds: UInt64 = 300_000_000_000
@@ -49,11 +50,11 @@ package enum LeaseError: Error, Equatable {
 package enum LeaseRenewal: Equatable, Sendable {
     /// The lease was renewed, and runs for this many seconds.
     case renewed(ttlSeconds: Int64)
-    /// The keep-alive must not be answered yet: see `Lessor.renew`.
+    /// The keep-alive must not get a response yet: see `Lessor.renew`.
     case pending
 }
 
-/// The answer to a time-to-live request.
+/// The response to a time-to-live request.
 package struct LeaseTimeToLive: Equatable, Sendable {
     package var grantedSeconds: Int64
     /// Whole seconds left, rounded down; 0 if the lease has expired and is about to be revoked.
@@ -131,9 +132,12 @@ package struct LeaseRecord: Equatable, Sendable {
     /// - Throws: `.malformed`, also for ID 0 and for negative times.
     package init(decoding bytes: Bytes) throws(LeaseError) {
         self.init(id: .none, ttlSeconds: 0)
+
         var offset = 0
         while offset < bytes.count {
             let tag = try Self.readVarint(bytes, &offset)
+
+            // A tag consists of the field number and the wire type, which is 0 for a varint.
             switch (tag >> 3, tag & 7) {
             case (1, 0): id = LeaseID(Int64(bitPattern: try Self.readVarint(bytes, &offset)))
             case (2, 0): ttlSeconds = Int64(bitPattern: try Self.readVarint(bytes, &offset))
@@ -141,6 +145,7 @@ package struct LeaseRecord: Equatable, Sendable {
             default: try Self.skip(wireType: tag & 7, bytes, &offset)
             }
         }
+
         guard id != .none, ttlSeconds >= 0, remainingSeconds >= 0 else { throw .malformed }
     }
 
@@ -176,6 +181,7 @@ package struct LeaseRecord: Equatable, Sendable {
         case 5: length = 4
         default: throw .malformed
         }
+
         guard length <= UInt64(bytes.count - offset) else { throw .malformed }
         offset += Int(length)
     }

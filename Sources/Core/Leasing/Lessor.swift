@@ -51,7 +51,8 @@ package final class Lessor: Sendable {
     /// - Throws: `.notFound`.
     package func revoke(id: LeaseID) throws(LeaseError) -> DeletedKeys {
         let keys = try state.withLock { (state) throws(LeaseError) in try state.revoke(id: id) }
-        // Sorted without the lock, so that renewals need not wait.
+
+        // The keys are sorted without the lock, so that renewals need not wait.
         let sorted = DeletedKeys(sorting: keys)
         state.withLock { $0.detach(ascending: sorted, revoked: keys) }
         return sorted
@@ -75,7 +76,8 @@ package final class Lessor: Sendable {
         state.withLock { $0.detach(key: key) }
     }
 
-    /// Detaches the keys of one deletion, which must ascend. For more than `detachedKeysMax` keys this takes constant time.
+    /// Detaches the keys of one deletion, which must ascend. For more than `detachedKeysMax` keys this takes constant
+    /// time.
     package func detach(ascending keys: DeletedKeys) {
         state.withLock { $0.detach(ascending: keys, revoked: nil) }
     }
@@ -111,7 +113,7 @@ package final class Lessor: Sendable {
         state.withLock { $0.promote(now: now, extend: extend) }
     }
 
-    /// Ends the primary role. Discards deadlines, offered revocations and pending checkpoints.
+    /// Gives up the primary role. Discards deadlines, offered revocations and pending checkpoints.
     package func demote() {
         state.withLock { $0.demote() }
     }
@@ -160,7 +162,7 @@ package final class Lessor: Sendable {
 
     /// Renews a lease for its full TTL from `now`.
     ///
-    /// `.pending` means that the keep-alive must not be answered yet. Either the lease has expired and is being
+    /// `.pending` means that the keep-alive must not get a response yet. Either the lease has expired and is being
     /// revoked, or a checkpoint must first be cancelled through the log, because the lease could otherwise expire early
     /// after a change of leader. In the second case the lease is renewed already. Ask again after the next applied
     /// entries or the next tick.
@@ -171,7 +173,7 @@ package final class Lessor: Sendable {
     }
 
     /// Extends leases to their full TTL from `now`, so that they do not expire while their keep-alives wait to be
-    /// handled. Does not permit an answer to them. Ignores unknown leases, and does nothing if this lessor is not
+    /// handled. Their responses still need `renew`. Ignores unknown leases, and does nothing if this lessor is not
     /// primary.
     package func prolong(_ ids: [LeaseID], now: UInt64) {
         state.withLock { state in

@@ -10,7 +10,7 @@ struct Attachment {
 
 /// The keys of a large deletion that are still in the lessor's tables. They count as detached.
 struct PendingDeletion {
-    /// In ascending order; not empty.
+    /// The keys that are not swept yet, in ascending order. The list is never empty.
     var keys: DeletedKeys
     /// The value of `LessorState.deletionCount` after the deletion. Keys attached later are not affected.
     let number: UInt64
@@ -23,8 +23,10 @@ struct PendingDeletion {
 extension LessorState {
     mutating func attach(key: Bytes, to id: LeaseID) throws(LeaseError) {
         guard leases[id] != nil else { throw .notFound }
+
         // Sweep two deleted keys for each new key, which bounds the memory.
         sweep(keysMax: 2)
+
         let previous = attachments.updateValue(Attachment(lease: id, deletionCount: deletionCount), forKey: key)?.lease
         // A pending deletion may have left an attachment to a revoked lease with the same ID.
         if previous == id, deletions.isEmpty { return }
@@ -52,7 +54,11 @@ extension LessorState {
             let key = deletions[0].keys.removeLast()
             deletions[0].revoked?.remove(key)
             if deletions[0].keys.isEmpty { deletions.removeFirst() }
-            if let attachment = attachments[key], attachment.deletionCount < number { detach(key: key) }
+
+            // A key that was attached again after the deletion keeps its new lease.
+            if let attachment = attachments[key], attachment.deletionCount < number {
+                detach(key: key)
+            }
         }
     }
 
@@ -66,7 +72,9 @@ extension LessorState {
     func keys(of id: LeaseID) -> Set<Bytes> {
         var keys = leases[id]?.keys ?? []
         for deletion in deletions where deletion.revoked == nil {
-            for key in keys where deletion.keys.contains(key) && lease(of: key) != id { keys.remove(key) }
+            for key in keys where deletion.keys.contains(key) && lease(of: key) != id {
+                keys.remove(key)
+            }
         }
         return keys
     }

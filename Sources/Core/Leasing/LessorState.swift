@@ -61,7 +61,7 @@ struct LessorState {
     var checkpoints = Heap<TimedEntry>()
     /// The leases offered for revocation, with the time at which to offer them again. At most `revokesPendingMax`.
     var offered: [TimedEntry] = []
-    /// Those of `offered` that have not been returned yet.
+    /// The leases in `offered` whose revocation waits for another write. `expired` has not returned them yet.
     var deferred: [LeaseID] = []
     /// Checkpoints to cancel. An entry is valid only if its time is the `cancellationTime` of its lease.
     var cancellations = Heap<TimedEntry>()
@@ -91,9 +91,11 @@ struct LessorState {
         guard id != .none else { throw .notFound }
         guard ttlSeconds <= configuration.ttlSecondsMax else { throw .tooLarge }
         guard leases[id] == nil else { throw .exists }
+
         var lease = Lease(ttlSeconds: max(ttlSeconds, configuration.ttlSecondsMin), serial: nextSerial)
         nextSerial += 1
         if isPrimary { schedule(&lease, id: id, now: now, extend: 0) }
+
         let record = lease.record(id: id)
         leases[id] = lease
         totals.noteGrant(ttlSeconds: record.ttlSeconds)
@@ -104,6 +106,7 @@ struct LessorState {
     mutating func revoke(id: LeaseID) throws(LeaseError) -> Set<Bytes> {
         let keys = keys(of: id)
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
+
         if lease.isOffered { offered.removeAll { $0.id == id } }
         totals.revoked += 1
         dropStaleEntries()
@@ -113,10 +116,12 @@ struct LessorState {
     mutating func checkpoint(id: LeaseID, remainingSeconds: Int64) -> LeaseRecord? {
         guard var lease = leases[id] else { return nil }
         lease.remainingSeconds = max(0, min(remainingSeconds, lease.ttlSeconds))
+
         // Proposals are applied in the order in which they were returned, so a cancellation follows the checkpoint that
         // it cancels.
         lease.isCheckpointInFlight = false
         if lease.remainingSeconds == 0 { lease.cancellationTime = nil }
+
         leases[id] = lease
         return lease.record(id: id)
     }
@@ -130,6 +135,7 @@ struct LessorState {
             nextSerial += 1
             guard restored.updateValue(lease, forKey: record.id) == nil else { throw .malformed }
         }
+
         demote()
         leases = restored
         attachments = [:]
