@@ -55,7 +55,8 @@ extension LessorState {
         defer { leases[id] = lease }
 
         // A checkpoint would shorten the lease after a change of leader, so the response waits for its cancellation.
-        if lease.remainingSeconds > 0 || lease.isCheckpointInFlight {
+        let hasCheckpoint = lease.remainingSeconds > 0 || lease.isCheckpointInFlight
+        if hasCheckpoint {
             if lease.cancellationTime == nil {
                 lease.cancellationTime = now
                 cancellations.insert(TimedEntry(time: now, id: id, serial: lease.serial))
@@ -99,7 +100,8 @@ extension LessorState {
     mutating func expired(now: UInt64, limit: Int) -> [LeaseID] {
         guard isPrimary else { return [] }
 
-        if windowCount == 0 || now - windowStart >= nanosecondsPerSecond {
+        let startsWindow = windowCount == 0 || now - windowStart >= nanosecondsPerSecond
+        if startsWindow {
             windowStart = now
             windowCount = 0
         }
@@ -107,12 +109,25 @@ extension LessorState {
         guard room > 0 else { return [] }
 
         var result: [LeaseID] = []
+        repeatOffers(now: now, room: room, &result)
+        offerNewlyExpired(now: now, room: room, &result)
+        windowCount += result.count
+        return result
+    }
+
+    /// Adds the offered leases whose retry is due or whose deferral is over, until `result` has `room` leases.
+    private mutating func repeatOffers(now: UInt64, room: Int, _ result: inout [LeaseID]) {
         if offered.isEmpty { deferred = [] }
         for index in offered.indices where offered[index].time <= now && result.count < room {
             offered[index].time = later(now, by: configuration.revokeRetryNanoseconds)
             result.append(offered[index].id)
             deferred.removeAll { [id = offered[index].id] in $0 == id }
         }
+    }
+
+    /// Offers the leases whose deadline has passed, and adds those that are not deferred, until `result` has `room`
+    /// leases.
+    private mutating func offerNewlyExpired(now: UInt64, room: Int, _ result: inout [LeaseID]) {
         while result.count < room, offered.count < configuration.revokesPendingMax,
             let entry = expiries.min, entry.time <= now
         {
@@ -136,15 +151,19 @@ extension LessorState {
                 result.append(entry.id)
             }
         }
-
-        windowCount += result.count
-        return result
     }
 
     mutating func checkpointsDue(now: UInt64, limit: Int) -> [LeaseCheckpoint] {
         guard isPrimary else { return [] }
 
         var result: [LeaseCheckpoint] = []
+        collectCancellations(now: now, limit: limit, &result)
+        collectCheckpoints(now: now, limit: limit, &result)
+        return result
+    }
+
+    /// Adds the cancellations that are due. Each is scheduled again, because its proposal may be lost.
+    private mutating func collectCancellations(now: UInt64, limit: Int, _ result: inout [LeaseCheckpoint]) {
         while result.count < limit, let entry = cancellations.min, entry.time <= now {
             _ = cancellations.popMin()
             guard isCurrent(entry), leases[entry.id]!.cancellationTime == entry.time else { continue }
@@ -154,7 +173,10 @@ extension LessorState {
             cancellations.insert(TimedEntry(time: retry, id: entry.id, serial: entry.serial))
             result.append(LeaseCheckpoint(id: entry.id, remainingSeconds: 0))
         }
+    }
 
+    /// Adds a checkpoint of the remaining time for each long lease whose interval has passed.
+    private mutating func collectCheckpoints(now: UInt64, limit: Int, _ result: inout [LeaseCheckpoint]) {
         let interval = configuration.checkpointIntervalNanoseconds
         while result.count < limit, let entry = checkpoints.min, entry.time <= now {
             _ = checkpoints.popMin()
@@ -178,8 +200,6 @@ extension LessorState {
             leases[entry.id] = lease
             result.append(LeaseCheckpoint(id: entry.id, remainingSeconds: remaining))
         }
-
-        return result
     }
 
     /// Sets the deadline of a new lease, and adds the lease to the heaps.
