@@ -1,14 +1,16 @@
 // Auth: users, roles, their permissions, and tokens.
 //
 // Purpose: `AuthTable` is the replicated part. It changes only by applied log entries and is equal on every member.
-// `Authorizer` answers whether a user may do something, at one state of the table. `SimpleTokens` are the tokens that
+// `Authorizer` decides whether a user may do something, at one state of the table. `SimpleTokens` are the tokens that
 // this member knows: they are issued through the log and expire by the member's own clock.
 //
-// Owner: the apply thread changes the table and publishes copies (`PublishedAuth`). Every thread that checks permissions
-// has an `Authorizer` of its own.
+// Owner: the apply thread changes the table and publishes copies (`PublishedAuth`). Every thread that checks
+// permissions has an `Authorizer` of its own.
 //
-// Invariants: every change but `enable` raises the revision; a refused change leaves the table as it was; while
-// authentication is enabled, a user `root` with the role `root` exists.
+// Invariants:
+// - Every change but `enable` raises the revision.
+// - A refused change leaves the table as it was.
+// - While authentication is enabled, a user `root` with the role `root` exists.
 
 import HashTreeCollections
 package import MartletPrimitives
@@ -38,7 +40,7 @@ package struct AuthTable: Sendable {
     package private(set) var isEnabled = false
     /// Counts the changes. etcd begins with 1.
     package private(set) var revision: UInt64 = 1
-    // Trees, because every change is published as a copy of the table. A `Dictionary` would be copied as a whole.
+    // These are trees, because every change is published as a copy of the table. A `Dictionary` would be copied whole.
     private var usersByName: TreeDictionary<Bytes, Numbered<StoredUser>> = [:]
     private var rolesByName: TreeDictionary<Bytes, Numbered<StoredRole>> = [:]
     /// The names of the users that have a role, by the role's name.
@@ -57,9 +59,13 @@ package struct AuthTable: Sendable {
             case .user(let number, let user):
                 guard let user else { continue }
                 usersByName[user.name] = Numbered(number: number, value: user)
-                for role in user.roles.elements { holders[role.bytes, default: []].insert(user.name) }
+                for role in user.roles.elements {
+                    holders[role.bytes, default: []].insert(user.name)
+                }
             case .role(let number, let role):
-                if let role { rolesByName[role.name] = Numbered(number: number, value: role) }
+                if let role {
+                    rolesByName[role.name] = Numbered(number: number, value: role)
+                }
             }
         }
     }
@@ -72,8 +78,12 @@ package struct AuthTable: Sendable {
 
     package func user(_ name: Bytes) -> AuthUser? { usersByName[name]?.value.value }
     package func role(_ name: Bytes) -> AuthRole? { rolesByName[name]?.value.value }
+
     /// Returns whether a user has the role `root`; nil for an unknown user.
-    func isRoot(_ name: Bytes) -> Bool? { usersByName[name].map { _ in holders[Self.root]?.contains(name) == true } }
+    func isRoot(_ name: Bytes) -> Bool? {
+        usersByName[name].map { _ in holders[Self.root]?.contains(name) == true }
+    }
+
     /// The names of all users, in ascending order.
     package var userNames: [Bytes] { usersByName.keys.sorted() }
     /// The names of all roles, in ascending order.
@@ -85,6 +95,7 @@ package struct AuthTable: Sendable {
         if isEnabled { return }
         guard let hasRole = isRoot(Self.root) else { throw .rootUserMissing }
         guard hasRole else { throw .rootRoleMissing }
+
         isEnabled = true
         changes.append(.isEnabled(true))
     }
@@ -101,6 +112,7 @@ package struct AuthTable: Sendable {
     package mutating func addUser(_ name: Bytes, password: Bytes, hasNoPassword: Bool) throws(AuthError) {
         if name.isEmpty { throw .userEmpty }
         if usersByName[name] != nil { throw .userExists }
+
         let user = AuthUser(
             name: name, password: hasNoPassword ? Bytes() : password,
             options: AuthUserOptions(hasNoPassword: hasNoPassword))
@@ -112,6 +124,7 @@ package struct AuthTable: Sendable {
     package mutating func deleteUser(_ name: Bytes) throws(AuthError) {
         if isEnabled, name == Self.root { throw .invalidManagement }
         guard let removed = usersByName.removeValue(forKey: name) else { throw .userNotFound }
+
         for role in removed.value.roles.elements { noteLoss(of: role.bytes, by: name) }
         commit([.user(removed.number, nil)])
     }
@@ -126,8 +139,11 @@ package struct AuthTable: Sendable {
         // The role `root` needs no record.
         if role != Self.root, rolesByName[role] == nil { throw .roleNotFound }
         if user.has(role: role) { return }
+
         try changeUser(name) { user throws(AuthError) in
-            if !user.roles.isSorted { user.roles = EncodedList(user.roles.elements.sorted { $0.bytes < $1.bytes }) }
+            if !user.roles.isSorted {
+                user.roles = EncodedList(user.roles.elements.sorted { $0.bytes < $1.bytes })
+            }
             user.roles.insert(AuthName(role))
         }
         holders[role, default: []].insert(name)
@@ -135,6 +151,7 @@ package struct AuthTable: Sendable {
 
     package mutating func revoke(role: Bytes, from name: Bytes) throws(AuthError) {
         if isEnabled, name == Self.root, role == Self.root { throw .invalidManagement }
+
         try changeUser(name) { user throws(AuthError) in
             guard let place = user.roles.places(of: role).first else { throw .roleNotGranted }
             user.roles.remove(at: place)
@@ -142,9 +159,11 @@ package struct AuthTable: Sendable {
         noteLoss(of: role, by: name)
     }
 
-    /// A record from etcd can name a role twice. The user then still has it.
+    /// Removes a user from the holders of a role, unless the user still has it: a record from etcd can name a role
+    /// twice.
     private mutating func noteLoss(of role: Bytes, by name: Bytes) {
         guard usersByName[name]?.value.has(role: role) != true else { return }
+
         holders[role, default: []].remove(name)
         if holders[role]?.isEmpty == true { holders[role] = nil }
     }
@@ -163,6 +182,7 @@ package struct AuthTable: Sendable {
     package mutating func addRole(_ name: Bytes) throws(AuthError) {
         if name.isEmpty { throw .roleEmpty }
         if rolesByName[name] != nil { throw .roleExists }
+
         let added = Numbered(number: revision + 1, value: StoredRole(AuthRole(name: name)))
         rolesByName[name] = added
         commit([.role(added.number, added.value)])
@@ -172,6 +192,7 @@ package struct AuthTable: Sendable {
     package mutating func deleteRole(_ name: Bytes) throws(AuthError) {
         if isEnabled, name == Self.root { throw .invalidManagement }
         guard let removed = rolesByName.removeValue(forKey: name) else { throw .roleNotFound }
+
         var records: [Record] = [.role(removed.number, nil)]
         for userName in (holders[name] ?? []).sorted() {
             guard var user = usersByName[userName], let place = user.value.roles.places(of: name).first else {
@@ -182,6 +203,7 @@ package struct AuthTable: Sendable {
             noteLoss(of: name, by: userName)
             records.append(.user(user.number, user.value))
         }
+
         commit(records)
     }
 
@@ -189,6 +211,7 @@ package struct AuthTable: Sendable {
     package mutating func grant(_ permission: AuthPermission?, to name: Bytes) throws(AuthError) {
         guard let permission else { throw .permissionNotGiven }
         guard KeyRanges.isValid(permission) else { throw .invalidManagement }
+
         try changeRole(name) { role throws(AuthError) in
             if let same = role.places(key: permission.key, rangeEnd: permission.rangeEnd).first {
                 role.permissions.update(at: same, to: permission)

@@ -79,16 +79,19 @@ package struct Authorizer {
 
     /// Checks that `caller` may change the keys of a lease, to which it attaches a key that `checkWrite` has allowed.
     ///
-    /// The keys are read only if somebody else has attached one since. Every attachment must therefore come here.
+    /// The keys are not read again until another user attaches a key to the lease, or the cache is cleared. So every
+    /// attachment must pass through this check.
     package mutating func checkAttaching(
         _ caller: Caller, to lease: Int64, keys: () -> [Bytes]
     ) throws(AuthError) {
         if leaseWriters[lease] == caller.name { return }
         leaseWriters[lease] = nil
         if try access(of: caller).isRoot { return }
+
         for key in keys() {
             try key.withUnsafeBytes { (key) throws(AuthError) in try checkWrite(caller, key: key) }
         }
+
         if leaseWriters.count >= Self.leaseWritersMax { leaseWriters = [:] }
         leaseWriters[lease] = caller.name
     }
@@ -103,11 +106,13 @@ package struct Authorizer {
     private mutating func access(of caller: Caller) throws(AuthError) -> Access {
         if caller.revision == 0 { throw .userEmpty }
         if caller.revision < table.revision { throw .oldRevision }
+
         if let last, last.name == caller.name { return last.access }
         if let known = accesses[caller.name] {
             last = (caller.name, known)
             return known
         }
+
         guard let isRoot = table.isRoot(caller.name) else { throw .permissionDenied }
         let roles = isRoot ? [] : table.user(caller.name)?.roles ?? []
         let permissions = roles.compactMap(table.role).flatMap(\.permissions)
@@ -117,6 +122,7 @@ package struct Authorizer {
                 permissions.filter { $0.type == AuthPermission.read || $0.type == AuthPermission.readWrite }),
             writable: KeyRanges(
                 permissions.filter { $0.type == AuthPermission.write || $0.type == AuthPermission.readWrite }))
+
         accesses[caller.name] = access
         return access
     }

@@ -19,7 +19,7 @@ struct EncodedList<Element: ListElement>: Sendable {
     private(set) var bytes: [UInt8] = []
     /// The offset of each element in `bytes`, and the offset of the end.
     private var offsets = [0]
-    /// False if the elements came in another order. Searches then look at all of them.
+    /// False if the elements came in another order. Searches then examine all of them.
     private(set) var isSorted = true
 
     init(_ elements: [Element]) {
@@ -36,11 +36,13 @@ struct EncodedList<Element: ListElement>: Sendable {
             do throws(WireError) {
                 _ = try reader.nextField()
                 return try Element(decoding: try reader.bytes())
-            } catch { invariantFailed("a stored auth record is malformed: \(error)") }
+            } catch {
+                invariantFailed("a stored auth record is malformed: \(error)")
+            }
         }
     }
 
-    /// The places of the elements with this key, in ascending order.
+    /// The positions of the elements with this key, in ascending order.
     func places(of key: Bytes) -> [Int] {
         guard isSorted else { return (0..<count).filter { self[$0].sortKey == key } }
         return Array(firstPlace { $0 >= key }..<firstPlace { $0 > key })
@@ -59,10 +61,15 @@ struct EncodedList<Element: ListElement>: Sendable {
 
     private func firstPlace(where isBehind: (Bytes) -> Bool) -> Int {
         guard isSorted else { return (0..<count).first { isBehind(self[$0].sortKey) } ?? count }
+
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2
-            if isBehind(self[middle].sortKey) { high = middle } else { low = middle + 1 }
+            if isBehind(self[middle].sortKey) {
+                high = middle
+            } else {
+                low = middle + 1
+            }
         }
         return low
     }
@@ -74,8 +81,10 @@ struct EncodedList<Element: ListElement>: Sendable {
                 writer.message(Element.fieldNumber, element)
             }
         }
+
         let old = offsets[places.lowerBound]..<offsets[places.upperBound]
         bytes.replaceSubrange(old, with: field?.array ?? [])
+
         let growth = (field?.count ?? 0) - old.count
         offsets.withUnsafeMutableBufferPointer { offsets in
             for place in places.upperBound..<offsets.count { offsets[place] &+= growth }

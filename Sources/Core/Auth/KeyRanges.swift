@@ -21,11 +21,14 @@ struct KeyRanges: Sendable, Equatable {
             let end = permission.rangeEnd.isEmpty ? Bytes(key + [0]) : permission.rangeEnd
             return Range(start: permission.key, end: Self.isOpen(permission.rangeEnd) ? nil : end)
         }
+
         for next in all.sorted(by: { $0.start < $1.start }) {
             guard let last = ranges.last, last.end.map({ next.start <= $0 }) ?? true else {
                 ranges.append(next)
                 continue
             }
+
+            // The two ranges overlap or touch. An open range already covers all that follow.
             guard let lastEnd = last.end else { break }
             if next.end.map({ $0 > lastEnd }) ?? true { ranges[ranges.count - 1].end = next.end }
         }
@@ -35,14 +38,21 @@ struct KeyRanges: Sendable, Equatable {
     ///
     /// - Parameter end: as in requests: empty for `key` alone, one zero byte for all keys from `key` on.
     func contains(key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer) -> Bool {
+        // Only the last range that starts at or before the key can contain it.
         var (low, high) = (0, ranges.count)
         while low < high {
             let middle = (low + high) / 2
-            if Self.order(ranges[middle].start, key) <= 0 { low = middle + 1 } else { high = middle }
+            if Self.order(ranges[middle].start, key) <= 0 {
+                low = middle + 1
+            } else {
+                high = middle
+            }
         }
+
         guard low > 0 else { return false }
         guard let limit = ranges[low - 1].end else { return true }
         guard Self.order(limit, key) > 0 else { return false }
+
         if end.count == 0 { return true }
         let isOpen = end.count == 1 && end[0] == 0
         return !isOpen && Self.order(limit, end) >= 0

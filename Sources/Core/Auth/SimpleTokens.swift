@@ -17,7 +17,7 @@ package final class SimpleTokens: Sendable {
 
     private struct State {
         var tokens: [Bytes: Token] = [:]
-        /// The time of the next search for tokens that have run out.
+        /// The time of the next search for expired tokens.
         var nextSweep: UInt64 = 0
         /// The number of tokens ever added.
         var issued: UInt64 = 0
@@ -26,7 +26,7 @@ package final class SimpleTokens: Sendable {
 
         func isRevoked(_ token: Token) -> Bool { token.number < firstValid[token.user, default: 0] }
 
-        /// Removes revoked tokens, and those that have run out at `now`.
+        /// Removes revoked tokens, and those that have expired at `now`.
         mutating func sweep(now: UInt64) {
             tokens = tokens.filter { $0.value.deadline > now && !isRevoked($0.value) }
             firstValid = [:]
@@ -52,10 +52,12 @@ package final class SimpleTokens: Sendable {
                 state.sweep(now: now)
                 state.nextSweep = now + Self.sweepNanoseconds
             }
+
             if state.tokens.count >= Self.countMax {
                 let limit = state.tokens.values.map(\.deadline).sorted()[Self.countMax / 2]
                 state.tokens = state.tokens.filter { $0.value.deadline > limit }
             }
+
             state.tokens[token] = Token(user: user, deadline: deadline, number: state.issued)
             state.issued += 1
         }
@@ -68,6 +70,7 @@ package final class SimpleTokens: Sendable {
             guard let place = state.tokens.index(forKey: token), state.tokens.values[place].deadline > now,
                 !state.isRevoked(state.tokens.values[place])
             else { return nil }
+
             state.tokens.values[place].deadline = deadline
             return state.tokens.values[place].user
         }

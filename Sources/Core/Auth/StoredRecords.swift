@@ -46,7 +46,7 @@ package struct StoredRole: WireEncodable, Sendable {
 
     var value: AuthRole { AuthRole(name: name, permissions: permissions.elements) }
 
-    /// The places of the permissions with exactly this range, in ascending order.
+    /// The positions of the permissions with exactly this range, in ascending order.
     func places(key: Bytes, rangeEnd: Bytes) -> [Int] {
         permissions.places(of: key).filter { permissions[$0].rangeEnd == rangeEnd }
     }
