@@ -53,7 +53,12 @@ package struct Authorizer {
         if table.revision != before { forget() }
     }
 
-    private mutating func forget() { (accesses, last, leaseWriters) = ([:], nil, [:]) }
+    /// Discards everything that was derived from the table.
+    private mutating func forget() {
+        accesses = [:]
+        last = nil
+        leaseWriters = [:]
+    }
 
     /// Checks that `caller` may read all keys of a range, given as in requests.
     package mutating func checkRead(

@@ -62,7 +62,8 @@ struct EncodedList<Element: ListElement>: Sendable {
     private func firstPlace(where isBehind: (Bytes) -> Bool) -> Int {
         guard isSorted else { return (0..<count).first { isBehind(self[$0].sortKey) } ?? count }
 
-        var (low, high) = (0, count)
+        var low = 0
+        var high = count
         while low < high {
             let middle = (low + high) / 2
             if isBehind(self[middle].sortKey) {

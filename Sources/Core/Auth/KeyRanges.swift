@@ -30,7 +30,8 @@ struct KeyRanges: Sendable, Equatable {
 
             // The two ranges overlap or touch. An open range already covers all that follow.
             guard let lastEnd = last.end else { break }
-            if next.end.map({ $0 > lastEnd }) ?? true { ranges[ranges.count - 1].end = next.end }
+            let reachesFurther = next.end.map { $0 > lastEnd } ?? true
+            if reachesFurther { ranges[ranges.count - 1].end = next.end }
         }
     }
 
@@ -39,7 +40,8 @@ struct KeyRanges: Sendable, Equatable {
     /// - Parameter end: as in requests: empty for `key` alone, one zero byte for all keys from `key` on.
     func contains(key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer) -> Bool {
         // Only the last range that starts at or before the key can contain it.
-        var (low, high) = (0, ranges.count)
+        var low = 0
+        var high = ranges.count
         while low < high {
             let middle = (low + high) / 2
             if Self.order(ranges[middle].start, key) <= 0 {

@@ -9,7 +9,9 @@ package struct StoredUser: WireEncodable, Sendable {
     var roles: EncodedList<AuthName>
 
     init(_ user: AuthUser) {
-        (name, password, hasNoPassword) = (user.name, user.password, user.options.hasNoPassword)
+        name = user.name
+        password = user.password
+        hasNoPassword = user.options.hasNoPassword
         roles = EncodedList(user.roles.map { AuthName($0) })
     }
 
@@ -40,7 +42,10 @@ package struct StoredRole: WireEncodable, Sendable {
     let name: Bytes
     var permissions: EncodedList<AuthPermission>
 
-    init(_ role: AuthRole) { (name, permissions) = (role.name, EncodedList(role.permissions)) }
+    init(_ role: AuthRole) {
+        name = role.name
+        permissions = EncodedList(role.permissions)
+    }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) { self.init(try AuthRole(decoding: bytes)) }
 
