@@ -21,10 +21,12 @@ final class Compressor {
     /// Compresses `input` into `output`. Returns the number of bytes written, or nil if `output` is too small.
     func compress(_ input: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Int? {
         invariant(deflateReset(stream) == Z_OK, "zlib: cannot reset")
+
         stream.pointee.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: UInt8.self).baseAddress)
         stream.pointee.avail_in = UInt32(input.count)
         stream.pointee.next_out = output.bindMemory(to: UInt8.self).baseAddress
         stream.pointee.avail_out = UInt32(output.count)
+
         let status = deflate(stream, Z_FINISH)
         return status == Z_STREAM_END ? output.count - Int(stream.pointee.avail_out) : nil
     }
@@ -50,10 +52,12 @@ final class Decompressor {
     /// has.
     func decompress(_ input: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Bool {
         invariant(inflateReset(stream) == Z_OK, "zlib: cannot reset")
+
         stream.pointee.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: UInt8.self).baseAddress)
         stream.pointee.avail_in = UInt32(input.count)
         stream.pointee.next_out = output.bindMemory(to: UInt8.self).baseAddress
         stream.pointee.avail_out = UInt32(output.count)
+
         let status = inflate(stream, Z_FINISH)
         return status == Z_STREAM_END && stream.pointee.avail_in == 0 && stream.pointee.avail_out == 0
     }

@@ -48,6 +48,7 @@ package enum SnapshotFormat {
         append(header.compactRevision, to: &bytes)
         append(header.recordCount, to: &bytes)
         append(UInt32(0), to: &bytes)
+
         let checksum = bytes.withUnsafeBytes { CRC32C.checksum($0) }
         append(checksum, to: &bytes)
         return (bytes, checksum)
@@ -58,17 +59,21 @@ package enum SnapshotFormat {
         _ bytes: UnsafeRawBufferPointer
     ) throws(SnapshotError) -> (header: SnapshotHeader, checksum: UInt32) {
         guard isSnapshot(bytes) else { throw .notSnapshot }
+
         let checksum: UInt32 = load(bytes, 76)
         let isIntact = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<76])) == checksum
         let version: UInt32 = load(bytes, 8)
+
         // A later version may have a header of another length, so its checksum cannot be verified.
         if version != Self.version, version != 0, version < 1 << 16 { throw .unsupportedVersion(version) }
+
         guard isIntact, version == Self.version else {
             throw .damaged(offset: 0, detail: "the header's checksum does not match")
         }
         guard load(bytes, 12) as UInt32 == 0, load(bytes, 72) as UInt32 == 0 else {
             throw .damaged(offset: 0, detail: "the header has unknown flags")
         }
+
         let header = SnapshotHeader(
             clusterID: load(bytes, 16), memberID: MemberID(load(bytes, 24)), appliedIndex: LogIndex(load(bytes, 32)),
             appliedTerm: Term(load(bytes, 40)), currentRevision: load(bytes, 48), compactRevision: load(bytes, 56),
@@ -97,6 +102,7 @@ package enum SnapshotFormat {
             target.storeBytes(of: UInt32(bodyBytes).littleEndian, toByteOffset: 8, as: UInt32.self)
             target.storeBytes(of: UInt32(itemCount).littleEndian, toByteOffset: 12, as: UInt32.self)
             target.storeBytes(of: bodyChecksum.littleEndian, toByteOffset: 16, as: UInt32.self)
+
             chainChecksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: target[..<20]), continuing: chain)
             target.storeBytes(of: chainChecksum.littleEndian, toByteOffset: 20, as: UInt32.self)
         }
@@ -110,15 +116,18 @@ package enum SnapshotFormat {
             itemCount = Int(load(bytes, 12) as UInt32)
             bodyChecksum = load(bytes, 16)
             chainChecksum = load(bytes, 20)
+
             let expected = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<20]), continuing: chain)
             guard chainChecksum == expected else {
                 throw .damaged(offset: offset, detail: "a frame's header does not match its checksum")
             }
+
             let isPlain = encoding == encodingPlain && bodyBytes == contentBytes
             let isCompressed = encoding == encodingZlib && bodyBytes < contentBytes && kind != kindEnd
             guard kindRecords...kindEnd ~= kind, isPlain || isCompressed, load(bytes, 2) as UInt16 == 0 else {
                 throw .damaged(offset: offset, detail: "a frame has an unknown form")
             }
+
             guard contentBytes > 0, contentBytes <= contentBytesMax, itemCount > 0, itemCount <= contentBytes else {
                 throw .damaged(offset: offset, detail: "a frame has an impossible length")
             }
@@ -137,6 +146,7 @@ package enum SnapshotFormat {
     // MARK: Items
 
     static func appendRecord(_ record: StoredRecord, to content: inout [UInt8]) {
+        // The tuple provides the bytes of the record's head on the stack.
         var head = (UInt64(0), UInt64(0), UInt64(0))
         withUnsafeMutableBytes(of: &head) { buffer in
             RevisionKey.write(record.revision, to: buffer.baseAddress.unsafelyUnwrapped)
@@ -168,6 +178,7 @@ package enum SnapshotFormat {
     /// Decodes the totals in the last frame. Returns nil if the length or the reserved field is wrong.
     static func decodeTotals(_ bytes: UnsafeRawBufferPointer) -> SnapshotTotals? {
         guard bytes.count == endBytes, load(bytes, 28) as UInt32 == 0 else { return nil }
+
         var totals = SnapshotTotals()
         totals.recordCount = load(bytes, 0)
         totals.metaCount = load(bytes, 8)

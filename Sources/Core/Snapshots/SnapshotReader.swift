@@ -92,16 +92,21 @@ package struct SnapshotRecords: Sendable {
         while left > 0 {
             let start = position + SnapshotFormat.recordHeadBytes
             guard start <= bytes.count else { return .failure("a frame ends within a record") }
+
             let flags = bytes[position + RevisionKey.byteCount]
             guard flags & ~SnapshotFormat.tombstoneFlag == 0 else { return .failure("a record has unknown flags") }
+
             let length = Int(SnapshotFormat.load(bytes, start - 4) as UInt32)
             guard length <= bytes.count - start else { return .failure("a record ends outside of its frame") }
+
             let revision = revision(in: bytes, at: position)
             guard revision > last, revision.main <= newest else { return .failure("revisions are out of order") }
+
             last = revision
             position = start + length
             left -= 1
         }
+
         return position == bytes.count ? .success(last) : .failure("a frame has data after its records")
     }
 }
@@ -112,9 +117,9 @@ struct ContentFault: Error, ExpressibleByStringLiteral {
     init(stringLiteral value: String) { detail = value }
 }
 
-/// Reads the stream of a snapshot from pieces of any size, and returns its verified parts.
+/// Reads the stream of a snapshot from chunks of any size, and returns its verified parts.
 ///
-/// Memory: the body and the content of one frame, and one piece. Used by one thread at a time.
+/// Memory: the body and the content of one frame, and one chunk. Used by one thread at a time.
 package final class SnapshotReader {
     private enum Stage {
         case header, frames, padding, digest
@@ -133,7 +138,9 @@ package final class SnapshotReader {
     private var used = 0
     /// The offset in the stream of the first unread byte.
     private var offset: UInt64 = 0
+    /// The checksum of the last header. The checksum of the next frame's header continues it.
     private var chain: UInt32 = 0
+    /// The header of the frame whose body has not been read yet.
     private var frame: SnapshotFormat.FrameHeader?
     private var lastRevision = Revision(main: 0, sub: .max)
     private var lastMetaKey: Bytes?
@@ -165,6 +172,7 @@ package final class SnapshotReader {
     /// - Throws: `.notSnapshot`, `.unsupportedVersion` or `.damaged`. Every later call throws the same error.
     package func next() throws(SnapshotError) -> SnapshotPart? {
         if let failure { throw failure }
+
         do throws(SnapshotError) {
             switch stage {
             case .header: return try readHeader()
@@ -179,13 +187,15 @@ package final class SnapshotReader {
         }
     }
 
-    /// Ends the stream.
+    /// Reads what remains after the last chunk, and checks that the stream is complete.
     ///
     /// - Throws: `.truncated` if the stream is incomplete, and the errors of `next`.
     package func finish() throws(SnapshotError) -> SnapshotStatus {
         while try next() != nil {}
+
         let isWhole = stage == .digest && (digest.isEmpty || digest.count == SnapshotFormat.digestBytes)
         guard isWhole, let header else { throw .truncated(offset: offset + UInt64(buffer.count - used)) }
+
         return SnapshotStatus(
             header: header, totals: totals, streamBytes: offset - UInt64(digest.count),
             digest: digest.isEmpty ? nil : Bytes(digest))
@@ -198,12 +208,16 @@ package final class SnapshotReader {
         _ count: Int, _ body: (UnsafeRawBufferPointer) throws(SnapshotError) -> R
     ) throws(SnapshotError) -> R? {
         guard buffer.count - used >= count else { return nil }
+
         let range = used..<(used + count)
         let result: Result<R, SnapshotError> = buffer.withUnsafeBytes { bytes in
             do throws(SnapshotError) {
                 return .success(try body(UnsafeRawBufferPointer(rebasing: bytes[range])))
-            } catch { return .failure(error) }
+            } catch {
+                return .failure(error)
+            }
         }
+
         used += count
         offset += UInt64(count)
         return try result.get()
@@ -213,10 +227,12 @@ package final class SnapshotReader {
         // Refuse a stream that is not a snapshot as soon as possible, even if it is shorter than the magic number.
         let begin = min(SnapshotFormat.magic.count, buffer.count)
         guard buffer[..<begin].elementsEqual(SnapshotFormat.magic[..<begin]) else { throw .notSnapshot }
+
         let read = try take(SnapshotFormat.headerBytes) { (bytes) throws(SnapshotError) in
             try SnapshotFormat.decodeHeader(bytes)
         }
         guard let (header, checksum) = read else { return nil }
+
         self.header = header
         chain = checksum
         stage = .frames
@@ -232,9 +248,11 @@ package final class SnapshotReader {
             if let frame { self.chain = frame.chainChecksum }
         }
         guard let frame else { return nil }
+
         let start = offset
         guard let content = try takeContent(frame) else { return nil }
         self.frame = nil
+
         switch frame.kind {
         case SnapshotFormat.kindRecords: return .records(try records(content, frame, offset: start))
         case SnapshotFormat.kindMeta: return .meta(try meta(content, frame, offset: start))
@@ -255,6 +273,7 @@ package final class SnapshotReader {
             if paddingLeft > 0 { return }
             stage = .digest
         }
+
         let rest = buffer.count - used
         guard digest.count + rest <= SnapshotFormat.digestBytes else {
             let end = offset + UInt64(SnapshotFormat.digestBytes - digest.count)
@@ -268,10 +287,12 @@ package final class SnapshotReader {
     /// Reads the content of a frame. Returns nil if the body is not complete yet.
     private func takeContent(_ frame: SnapshotFormat.FrameHeader) throws(SnapshotError) -> FrameContent? {
         guard buffer.count - used >= frame.bodyBytes else { return nil }
+
         let stored = FrameContent(bytes: Bytes(buffer), range: used..<(used + frame.bodyBytes))
         let start = offset
         used += frame.bodyBytes
         offset += UInt64(frame.bodyBytes)
+
         return try stored.withUnsafeBytes { (body) throws(SnapshotError) in
             guard CRC32C.checksum(body) == frame.bodyChecksum else {
                 throw .damaged(offset: start, detail: "a frame's body does not match its checksum")
@@ -290,6 +311,7 @@ package final class SnapshotReader {
             // The whole buffer must be initialised, even after an error.
             if !isWhole { target.initializeMemory(as: UInt8.self, repeating: 0) }
         }
+
         guard isWhole else { throw .damaged(offset: offset, detail: "a frame cannot be decompressed") }
         return FrameContent(bytes: content, range: 0..<frame.contentBytes)
     }
@@ -306,6 +328,7 @@ package final class SnapshotReader {
         guard let header, lastMetaKey == nil else {
             throw .damaged(offset: offset, detail: "records after the meta entries")
         }
+
         let last = content.withUnsafeBytes { bytes in
             count(bytes)
             return SnapshotRecords.check(
@@ -315,6 +338,7 @@ package final class SnapshotReader {
         case .success(let revision): lastRevision = revision
         case .failure(let fault): throw .damaged(offset: offset, detail: fault.detail)
         }
+
         totals.recordCount += UInt64(frame.itemCount)
         return SnapshotRecords(content: content, count: frame.itemCount)
     }
@@ -331,24 +355,30 @@ package final class SnapshotReader {
                 guard start <= bytes.count else {
                     throw .damaged(offset: offset, detail: "a frame ends within a meta entry")
                 }
+
                 let keyCount = Int(SnapshotFormat.load(bytes, position) as UInt32)
                 let valueCount = Int(SnapshotFormat.load(bytes, position + 4) as UInt32)
                 guard keyCount + valueCount <= bytes.count - start else {
                     throw .damaged(offset: offset, detail: "a meta entry ends outside of its frame")
                 }
+
                 let key = Bytes(copying: UnsafeRawBufferPointer(rebasing: bytes[start..<(start + keyCount)]))
                 position = start + keyCount + valueCount
                 let value = Bytes(copying: UnsafeRawBufferPointer(rebasing: bytes[(start + keyCount)..<position]))
+
                 guard lastMetaKey.map({ $0 < key }) ?? true else {
                     throw .damaged(offset: offset, detail: "meta entries are out of order")
                 }
+
                 lastMetaKey = key
                 entries.append(MetaChange(key: key, value: value))
             }
+
             guard position == bytes.count else {
                 throw .damaged(offset: offset, detail: "a frame has data after its meta entries")
             }
         }
+
         totals.metaCount += UInt64(entries.count)
         return entries
     }
@@ -358,6 +388,7 @@ package final class SnapshotReader {
         guard let written, written == totals, totals.recordCount == header?.recordCount else {
             throw .damaged(offset: offset, detail: "the totals do not match the contents")
         }
+
         stage = .padding
         paddingLeft = SnapshotFormat.padding(after: self.offset)
         return totals

@@ -21,6 +21,7 @@ package final class SnapshotRestore {
     /// - Throws: `.notEmpty` if `backend` contains anything, `.store` if it cannot be read.
     package init(into backend: any Backend) throws(SnapshotError) {
         self.backend = backend
+
         let isEmpty: Bool
         do throws(StoreError) {
             let image = try backend.makeReader()
@@ -29,7 +30,10 @@ package final class SnapshotRestore {
             let records = try image.recordCount()
             let meta = try image.allMeta()
             isEmpty = records == 0 && meta.isEmpty
-        } catch { throw .store(error) }
+        } catch {
+            throw .store(error)
+        }
+
         guard isEmpty else { throw .notEmpty(path: backend.path) }
     }
 
@@ -60,7 +64,7 @@ package final class SnapshotRestore {
         }
     }
 
-    /// Ends the stream and commits the meta entries, so that a store can open the backend.
+    /// Checks that the stream is complete and commits the meta entries, so that a store can open the backend.
     ///
     /// - Parameter adjust: Can change the meta entries before they are written.
     /// - Throws: `.truncated` if the stream is incomplete, `.store` if the backend fails.
@@ -70,6 +74,7 @@ package final class SnapshotRestore {
         if let failure { throw failure }
         let status = try reader.finish()
         try commit()
+
         adjust(&meta)
         batch.meta = meta
         try commit()
@@ -88,7 +93,11 @@ package final class SnapshotRestore {
 
     private func commit() throws(SnapshotError) {
         guard !batch.isEmpty else { return }
-        do throws(StoreError) { try backend.commit(batch) } catch { throw .store(error) }
+        do throws(StoreError) {
+            try backend.commit(batch)
+        } catch {
+            throw .store(error)
+        }
         batch = PersistBatch()
     }
 }

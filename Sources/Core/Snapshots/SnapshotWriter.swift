@@ -25,6 +25,7 @@ package final class SnapshotWriter {
     /// The meta table; nil before all records have been written.
     private var meta: [(key: Bytes, value: Bytes)]?
     private var metaIndex = 0
+    /// The checksum of the last header. The checksum of the next frame's header continues it.
     private var chain: UInt32
     /// The current frame: space for its header, and the content.
     private var frame: [UInt8] = []
@@ -38,9 +39,11 @@ package final class SnapshotWriter {
         invariant(
             options.frameBytes > 0 && options.frameBytes <= SnapshotFormat.contentBytesMax,
             "the frame size is out of range")
+
         self.reader = reader
         self.options = options
         compressor = options.compressionLevel > 0 ? Compressor(level: options.compressionLevel) : nil
+
         do throws(StoreError) {
             try reader.begin()
             let summary = try reader.summary()
@@ -82,6 +85,7 @@ package final class SnapshotWriter {
             beginFrame()
             let records = try fillRecords()
             let entries = records == 0 ? try fillMeta() : 0
+
             if records > 0 {
                 totals.recordCount += UInt64(records)
                 chunk = try endFrame(SnapshotFormat.kindRecords, itemCount: records, compressing)
@@ -95,12 +99,14 @@ package final class SnapshotWriter {
             }
         case .done: return nil
         }
+
         streamBytes += UInt64(chunk.count)
         return Bytes(chunk)
     }
 
     // MARK: Contents
 
+    /// Adds records to the frame until it is full, and returns their number. The first one is added whatever its size.
     private func fillRecords() throws(SnapshotError) -> Int {
         var count = 0
         do throws(StoreError) {
@@ -111,15 +117,23 @@ package final class SnapshotWriter {
                 count += 1
                 pending = try reader.next()
             }
-        } catch { throw .store(error) }
+        } catch {
+            throw .store(error)
+        }
         return count
     }
 
+    /// Like `fillRecords`, for the meta entries.
     private func fillMeta() throws(SnapshotError) -> Int {
         if meta == nil {
-            do throws(StoreError) { meta = try reader.allMeta() } catch { throw .store(error) }
+            do throws(StoreError) {
+                meta = try reader.allMeta()
+            } catch {
+                throw .store(error)
+            }
         }
         guard let entries = meta else { return 0 }
+
         var count = 0
         while metaIndex < entries.count {
             let (key, value) = entries[metaIndex]
@@ -148,6 +162,7 @@ package final class SnapshotWriter {
         let head = SnapshotFormat.frameHeaderBytes
         let contentBytes = frame.count - head
         guard contentBytes <= SnapshotFormat.contentBytesMax else { throw .itemTooLarge(bytes: contentBytes) }
+
         totals.contentBytes += UInt64(contentBytes)
         let compressed: [UInt8]? = frame.withUnsafeBytes { frame in
             let content = UnsafeRawBufferPointer(rebasing: frame[head...])
@@ -155,6 +170,7 @@ package final class SnapshotWriter {
             return compressing ? compress(content, kind, itemCount: itemCount) : nil
         }
         if let compressed { return compressed }
+
         var stored: [UInt8] = []
         swap(&stored, &frame)
         stored.withUnsafeMutableBytes { target in
@@ -168,6 +184,7 @@ package final class SnapshotWriter {
     /// Returns the compressed frame, or nil if compression does not make it smaller.
     private func compress(_ content: UnsafeRawBufferPointer, _ kind: UInt8, itemCount: Int) -> [UInt8]? {
         guard let compressor else { return nil }
+
         let head = SnapshotFormat.frameHeaderBytes
         // The buffer is one byte shorter than the content, so compression fails unless the result is smaller.
         let bytes = [UInt8](unsafeUninitializedCapacity: head + content.count - 1) { buffer, initialized in
@@ -191,6 +208,7 @@ package final class SnapshotWriter {
                 to: target, kind: SnapshotFormat.kindEnd, encoding: SnapshotFormat.encodingPlain,
                 contentBytes: body.count, bodyBytes: body.count, itemCount: 1)
         }
+
         let padding = SnapshotFormat.padding(after: streamBytes + UInt64(bytes.count))
         return bytes + [UInt8](repeating: 0, count: padding)
     }
