@@ -65,7 +65,8 @@ package enum SnapshotFormat {
         let version: UInt32 = load(bytes, 8)
 
         // A later version may have a header of another length, so its checksum cannot be verified.
-        if version != Self.version, version != 0, version < 1 << 16 { throw .unsupportedVersion(version) }
+        let isLaterVersion = version != Self.version && version != 0 && version < 1 << 16
+        if isLaterVersion { throw .unsupportedVersion(version) }
 
         guard isIntact, version == Self.version else {
             throw .damaged(offset: 0, detail: "the header's checksum does not match")
@@ -124,11 +125,14 @@ package enum SnapshotFormat {
 
             let isPlain = encoding == encodingPlain && bodyBytes == contentBytes
             let isCompressed = encoding == encodingZlib && bodyBytes < contentBytes && kind != kindEnd
-            guard kindRecords...kindEnd ~= kind, isPlain || isCompressed, load(bytes, 2) as UInt16 == 0 else {
+            let isKnownKind = kindRecords...kindEnd ~= kind
+            guard isKnownKind, isPlain || isCompressed, load(bytes, 2) as UInt16 == 0 else {
                 throw .damaged(offset: offset, detail: "a frame has an unknown form")
             }
 
-            guard contentBytes > 0, contentBytes <= contentBytesMax, itemCount > 0, itemCount <= contentBytes else {
+            let isSizeValid = contentBytes > 0 && contentBytes <= contentBytesMax
+            let isCountValid = itemCount > 0 && itemCount <= contentBytes
+            guard isSizeValid, isCountValid else {
                 throw .damaged(offset: offset, detail: "a frame has an impossible length")
             }
         }

@@ -241,7 +241,8 @@ package final class SnapshotReader {
 
     private func readFrame() throws(SnapshotError) -> SnapshotPart? {
         if frame == nil {
-            let (chain, offset) = (chain, offset)
+            let chain = self.chain
+            let offset = self.offset
             frame = try take(SnapshotFormat.frameHeaderBytes) { (bytes) throws(SnapshotError) in
                 try SnapshotFormat.FrameHeader(bytes, chain: chain, offset: offset)
             }
@@ -366,7 +367,8 @@ package final class SnapshotReader {
                 position = start + keyCount + valueCount
                 let value = Bytes(copying: UnsafeRawBufferPointer(rebasing: bytes[(start + keyCount)..<position]))
 
-                guard lastMetaKey.map({ $0 < key }) ?? true else {
+                let isInOrder = lastMetaKey.map { $0 < key } ?? true
+                guard isInOrder else {
                     throw .damaged(offset: offset, detail: "meta entries are out of order")
                 }
 
