@@ -13,6 +13,7 @@ package enum Base64: Sendable {
         let alphabet = self == .url ? Self.urlAlphabet : Self.standardAlphabet
         var output: [UInt8] = []
         output.reserveCapacity((bytes.count + 2) / 3 * 4)
+
         var iterator = bytes.makeIterator()
         while let first = iterator.next() {
             let second = iterator.next()
@@ -23,7 +24,10 @@ package enum Base64: Sendable {
             if second != nil { output.append(alphabet[Int(group >> 6 & 63)]) }
             if third != nil { output.append(alphabet[Int(group & 63)]) }
         }
-        if self == .standard { while output.count % 4 != 0 { output.append(UInt8(ascii: "=")) } }
+
+        if self == .standard {
+            while output.count % 4 != 0 { output.append(UInt8(ascii: "=")) }
+        }
         return output
     }
 
@@ -32,9 +36,12 @@ package enum Base64: Sendable {
         var digits = Array(text)
         if self == .standard {
             guard digits.count % 4 == 0 else { return nil }
-            for _ in 0..<2 where digits.last == UInt8(ascii: "=") { digits.removeLast() }
+            for _ in 0..<2 where digits.last == UInt8(ascii: "=") {
+                digits.removeLast()
+            }
         }
         guard digits.count % 4 != 1 else { return nil }
+
         var output: [UInt8] = []
         output.reserveCapacity(digits.count * 3 / 4)
         var (group, bits) = (UInt32(0), 0)
@@ -42,6 +49,7 @@ package enum Base64: Sendable {
             guard let value = value(of: digit) else { return nil }
             group = group << 6 | value
             bits += 6
+
             guard bits >= 8 else { continue }
             bits -= 8
             output.append(UInt8(truncatingIfNeeded: group >> UInt32(bits)))
@@ -54,7 +62,10 @@ package enum Base64: Sendable {
     package static func decode(_ text: some Collection<UInt8>) -> [UInt8]? {
         var digits = Array(text)
         let isWhole = digits.count % 4 == 0
-        for _ in 0..<2 where isWhole && digits.last == UInt8(ascii: "=") { digits.removeLast() }
+        for _ in 0..<2 where isWhole && digits.last == UInt8(ascii: "=") {
+            digits.removeLast()
+        }
+
         for index in digits.indices {
             if digits[index] == UInt8(ascii: "+") { digits[index] = UInt8(ascii: "-") }
             if digits[index] == UInt8(ascii: "/") { digits[index] = UInt8(ascii: "_") }

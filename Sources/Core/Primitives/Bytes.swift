@@ -1,3 +1,10 @@
+// Primitives: the values and small utilities that all layers share, such as bytes, identifiers, log entries, checksums,
+// seeded random numbers and text formats.
+//
+// Owner: none. All types are values, and any thread may use its own copy. The only shared state is `reportViolation`.
+//
+// Invariant: nothing here reads a clock, a file or the system's randomness, so the same input gives the same result.
+
 public import Glibc
 
 /// An immutable, contiguous sequence of bytes: a key, a record or a log payload. Copies share storage.
@@ -23,7 +30,7 @@ package struct Bytes: Sendable, Hashable, Comparable {
         }
     }
 
-    /// Never inlined: inside a generic caller, each allocation would look up the array's type at run time.
+    /// This is never inlined: inside a generic caller, each allocation would look up the array's type at run time.
     @usableFromInline @inline(never)
     static func uninitialized(_ count: Int) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: count) { _, initialized in initialized = count }
@@ -35,7 +42,8 @@ package struct Bytes: Sendable, Hashable, Comparable {
     @inlinable package var array: [UInt8] { storage }
     @inlinable package subscript(index: Int) -> UInt8 { storage[index] }
 
-    // Always inlined, like the initialiser with `fill`. Without specialisation, the call takes longer than most bodies.
+    // This is always inlined, like the initialiser with `fill`. Without specialisation, the call takes longer than most
+    // bodies.
     @inlinable @inline(__always)
     package func withUnsafeBytes<R, E: Error>(
         _ body: (UnsafeRawBufferPointer) throws(E) -> R

@@ -1,6 +1,8 @@
-/// Levenshtein's edit distance: the number of changed characters.
+/// Levenshtein's edit distance: the least number of UTF-8 bytes to insert, delete or replace to turn `a` into `b`.
 package func editDistance(_ a: String, _ b: String) -> Int {
     let (x, y) = (Array(a.utf8), Array(b.utf8))
+
+    // `row[j]` is the distance between the bytes of `x` that were handled so far and the first `j` bytes of `y`.
     var row = Array(0...y.count)
     for i in x.indices {
         var diagonal = row[0]
@@ -11,5 +13,6 @@ package func editDistance(_ a: String, _ b: String) -> Int {
             row[j + 1] = min(substituted, row[j] + 1, diagonal + 1)
         }
     }
+
     return row[y.count]
 }

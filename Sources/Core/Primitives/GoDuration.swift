@@ -14,16 +14,20 @@ package struct GoDuration: Equatable, Sendable {
         let digits = text.first == "-" || text.first == "+" ? text.dropFirst() : text[...]
         var rest = digits
         guard !rest.isEmpty else { return nil }
+
         var total = 0.0
         while !rest.isEmpty, digits != "0" {
             let number = rest.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
             guard let amount = Double(number) else { return nil }
             rest = rest.dropFirst(number.count)
+
             let unit = rest.prefix { !($0.isNumber || $0 == ".") }
             guard let scale = Self.units[String(unit)] else { return nil }
             rest = rest.dropFirst(unit.count)
+
             total += amount * scale
         }
+
         guard total < 0x1p63 else { return nil }
         nanoseconds = Int64(total.rounded()) * (text.first == "-" ? -1 : 1)
     }
@@ -43,6 +47,7 @@ extension GoDuration: CustomStringConvertible {
         if magnitude < 1_000 { return "\(sign)\(magnitude)ns" }
         if magnitude < 1_000_000 { return sign + Self.decimal(magnitude, unit: 1_000, digits: 3) + "µs" }
         if magnitude < 1_000_000_000 { return sign + Self.decimal(magnitude, unit: 1_000_000, digits: 6) + "ms" }
+
         let minutes = magnitude / 60_000_000_000
         var text = Self.decimal(magnitude % 60_000_000_000, unit: 1_000_000_000, digits: 9) + "s"
         if minutes > 0 { text = "\(minutes % 60)m" + text }

@@ -12,7 +12,7 @@ package func invariant(
     invariantFailed(message(), file: file, line: line)
 }
 
-/// Reports a violated invariant and ends the process, in place of Swift's own message. A program with a log sets this
+/// Reports a violated invariant and stops the process, in place of Swift's own message. A program with a log sets this
 /// once, before any of its threads can fail.
 package nonisolated(unsafe) var reportViolation: (@Sendable (String) -> Never)?
 

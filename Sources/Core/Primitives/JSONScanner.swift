@@ -50,9 +50,11 @@ package struct JSONScanner: Sendable {
         _ open: Unicode.Scalar, _ close: Unicode.Scalar, _ item: (inout JSONScanner) throws(JSONError) -> Void
     ) throws(JSONError) {
         guard takes(open) else { throw failure("expected \(open)") }
+
         depth += 1
         if depth > Self.depthMax { throw failure("nested deeper than \(Self.depthMax)") }
         defer { depth -= 1 }
+
         if takes(close) { return }
         while true {
             try item(&self)
@@ -63,25 +65,31 @@ package struct JSONScanner: Sendable {
 
     package mutating func string() throws(JSONError) -> String {
         guard takes("\"") else { throw failure("expected text in quotes") }
+
         var text: [UInt8] = []
         while true {
             let start = position
             while position < bytes.count, bytes[position] >= 0x20, bytes[position] != UInt8(ascii: "\""),
                 bytes[position] != UInt8(ascii: "\\")
-            { position += 1 }
+            {
+                position += 1
+            }
             text += bytes[start..<position]
+
             guard position < bytes.count else { throw failure("a string has no closing quote") }
             guard bytes[position] >= 0x20 else { throw failure("a string contains a control character") }
             position += 1
             if bytes[position - 1] == UInt8(ascii: "\"") { break }
             try escape(to: &text)
         }
+
         guard let string = String(validating: text, as: UTF8.self) else { throw failure("a string is not valid UTF-8") }
         return string
     }
 
     private mutating func escape(to text: inout [UInt8]) throws(JSONError) {
         guard position < bytes.count else { throw failure("a string has no closing quote") }
+
         let byte = bytes[position]
         position += 1
         switch byte {
@@ -122,10 +130,13 @@ package struct JSONScanner: Sendable {
 
     /// Reads a number and returns its text.
     package mutating func number() throws(JSONError) -> String {
+        // Peeking skips the white space before the number.
         _ = peek()
         let start = position
         while position < bytes.count, Self.isNumberByte(bytes[position]) { position += 1 }
         let text = String(decoding: bytes[start..<position], as: UTF8.self)
+
+        // `Double` accepts more than JSON does, such as `+1`, `.5`, `01` and `1.`.
         let digits = text.utf8.drop { $0 == UInt8(ascii: "-") }
         let hasLeadingZero = digits.first == UInt8(ascii: "0") && digits.dropFirst().first.map(Self.isDigit) == true
         guard let first = digits.first, Self.isDigit(first), !hasLeadingZero, text.last != ".",
@@ -176,13 +187,14 @@ package struct JSONScanner: Sendable {
 
     // MARK: Helpers
 
+    /// Consumes the next token if it is `character`, and returns whether it was.
     private mutating func takes(_ character: Unicode.Scalar) -> Bool {
         guard peek() == UInt8(ascii: character) else { return false }
         position += 1
         return true
     }
 
-    /// An error at the current place.
+    /// Makes an error that names the current line and column.
     package func failure(_ reason: String) -> JSONError {
         let before = bytes.prefix(position)
         let line = before.count { $0 == 0x0a } + 1

@@ -131,10 +131,12 @@ package struct JSONText: Sendable {
     private mutating func nested(_ open: String, _ close: String, _ fill: (inout JSONText) -> Void) {
         beginValue()
         append(open)
+
         level += 1
         hasMembers = false
         fill(&self)
         level -= 1
+
         if hasMembers { newLine() }
         append(close)
         hasMembers = true
@@ -146,6 +148,7 @@ package struct JSONText: Sendable {
             isAfterName = false
             return
         }
+
         if hasMembers { append(",") }
         if level > 0 { newLine() }
     }

@@ -15,6 +15,7 @@ package struct PRNG: RandomNumberGenerator, Sendable {
             z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
             return z ^ (z >> 31)
         }
+
         s0 = split()
         s1 = split()
         s2 = split()
@@ -24,6 +25,7 @@ package struct PRNG: RandomNumberGenerator, Sendable {
     package mutating func next() -> UInt64 {
         func rotate(_ x: UInt64, _ k: UInt64) -> UInt64 { (x << k) | (x >> (64 - k)) }
         let result = rotate(s1 &* 5, 7) &* 9
+
         let t = s1 << 17
         s2 ^= s0
         s3 ^= s1
@@ -31,6 +33,7 @@ package struct PRNG: RandomNumberGenerator, Sendable {
         s0 ^= s3
         s2 ^= t
         s3 = rotate(s3, 45)
+
         return result
     }
 
