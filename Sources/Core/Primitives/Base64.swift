@@ -44,7 +44,8 @@ package enum Base64: Sendable {
 
         var output: [UInt8] = []
         output.reserveCapacity(digits.count * 3 / 4)
-        var (group, bits) = (UInt32(0), 0)
+        var group: UInt32 = 0
+        var bits = 0
         for digit in digits {
             guard let value = value(of: digit) else { return nil }
             group = group << 6 | value
@@ -53,7 +54,7 @@ package enum Base64: Sendable {
             guard bits >= 8 else { continue }
             bits -= 8
             output.append(UInt8(truncatingIfNeeded: group >> UInt32(bits)))
-            group &= 1 << UInt32(bits) - 1
+            group &= (1 << UInt32(bits)) - 1
         }
         return output
     }

@@ -69,7 +69,8 @@ extension Bytes: CustomStringConvertible {
     @usableFromInline package var description: String {
         var text = ""
         for byte in storage {
-            if byte >= 0x20, byte < 0x7f, byte != 0x5c {
+            let isPrintable = byte >= 0x20 && byte < 0x7f
+            if isPrintable, byte != UInt8(ascii: "\\") {
                 text.unicodeScalars.append(Unicode.Scalar(byte))
             } else {
                 text += "\\x" + byte.hex(width: 2)

@@ -1,6 +1,7 @@
 /// Levenshtein's edit distance: the least number of UTF-8 bytes to insert, delete or replace to turn `a` into `b`.
 package func editDistance(_ a: String, _ b: String) -> Int {
-    let (x, y) = (Array(a.utf8), Array(b.utf8))
+    let x = Array(a.utf8)
+    let y = Array(b.utf8)
 
     // `row[j]` is the distance between the bytes of `x` that were handled so far and the first `j` bytes of `y`.
     var row = Array(0...y.count)

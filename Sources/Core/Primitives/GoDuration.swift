@@ -11,7 +11,8 @@ package struct GoDuration: Equatable, Sendable {
     /// Parses numbers with units (`ns`, `us`, `ms`, `s`, `m`, `h`), with an optional sign, or a plain `0`. Returns nil
     /// for any other text, and for durations above Go's maximum of about 292 years.
     package init?(_ text: String) {
-        let digits = text.first == "-" || text.first == "+" ? text.dropFirst() : text[...]
+        let hasSign = text.first == "-" || text.first == "+"
+        let digits = hasSign ? text.dropFirst() : text[...]
         var rest = digits
         guard !rest.isEmpty else { return nil }
 

@@ -69,11 +69,7 @@ package struct JSONScanner: Sendable {
         var text: [UInt8] = []
         while true {
             let start = position
-            while position < bytes.count, bytes[position] >= 0x20, bytes[position] != UInt8(ascii: "\""),
-                bytes[position] != UInt8(ascii: "\\")
-            {
-                position += 1
-            }
+            while position < bytes.count, Self.isPlain(bytes[position]) { position += 1 }
             text += bytes[start..<position]
 
             guard position < bytes.count else { throw failure("a string has no closing quote") }
@@ -85,6 +81,12 @@ package struct JSONScanner: Sendable {
 
         guard let string = String(validating: text, as: UTF8.self) else { throw failure("a string is not valid UTF-8") }
         return string
+    }
+
+    /// True for a byte that stands for itself inside a string.
+    @inline(__always)
+    private static func isPlain(_ byte: UInt8) -> Bool {
+        byte >= 0x20 && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
     }
 
     private mutating func escape(to text: inout [UInt8]) throws(JSONError) {
@@ -107,12 +109,13 @@ package struct JSONScanner: Sendable {
     /// A surrogate pair is one character. A single surrogate becomes the replacement character, as in Go.
     private mutating func escapedScalar() throws(JSONError) -> String {
         var scalar = try hexadecimal()
-        if 0xd800..<0xdc00 ~= scalar, bytes[position...].starts(with: "\\u".utf8) {
+        let isHighSurrogate = 0xd800..<0xdc00 ~= scalar
+        if isHighSurrogate, bytes[position...].starts(with: "\\u".utf8) {
             let before = position
             position += 2
             let low = try hexadecimal()
             if 0xdc00..<0xe000 ~= low {
-                scalar = 0x10000 + (scalar - 0xd800) << 10 + (low - 0xdc00)
+                scalar = 0x10000 + ((scalar - 0xd800) << 10) + (low - 0xdc00)
             } else {
                 position = before
             }
