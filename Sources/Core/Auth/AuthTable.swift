@@ -125,7 +125,7 @@ package struct AuthTable: Sendable {
         if isEnabled, name == Self.root { throw .invalidManagement }
         guard let removed = usersByName.removeValue(forKey: name) else { throw .userNotFound }
 
-        for role in removed.value.roles.elements { noteLoss(of: role.bytes, by: name) }
+        for role in removed.value.roles.elements { removeHolder(of: role.bytes, named: name) }
         commit([.user(removed.number, nil)])
     }
 
@@ -153,15 +153,15 @@ package struct AuthTable: Sendable {
         if isEnabled, name == Self.root, role == Self.root { throw .invalidManagement }
 
         try changeUser(name) { user throws(AuthError) in
-            guard let place = user.roles.places(of: role).first else { throw .roleNotGranted }
-            user.roles.remove(at: place)
+            guard let position = user.roles.positions(of: role).first else { throw .roleNotGranted }
+            user.roles.remove(at: position)
         }
-        noteLoss(of: role, by: name)
+        removeHolder(of: role, named: name)
     }
 
     /// Removes a user from the holders of a role, unless the user still has it: a record from etcd can name a role
     /// twice.
-    private mutating func noteLoss(of role: Bytes, by name: Bytes) {
+    private mutating func removeHolder(of role: Bytes, named name: Bytes) {
         guard usersByName[name]?.value.has(role: role) != true else { return }
 
         holders[role, default: []].remove(name)
@@ -195,12 +195,12 @@ package struct AuthTable: Sendable {
 
         var records: [Record] = [.role(removed.number, nil)]
         for userName in (holders[name] ?? []).sorted() {
-            guard var user = usersByName[userName], let place = user.value.roles.places(of: name).first else {
+            guard var user = usersByName[userName], let position = user.value.roles.positions(of: name).first else {
                 continue
             }
-            user.value.roles.remove(at: place)
+            user.value.roles.remove(at: position)
             usersByName[userName] = user
-            noteLoss(of: name, by: userName)
+            removeHolder(of: name, named: userName)
             records.append(.user(user.number, user.value))
         }
 
@@ -213,7 +213,7 @@ package struct AuthTable: Sendable {
         guard KeyRanges.isValid(permission) else { throw .invalidManagement }
 
         try changeRole(name) { role throws(AuthError) in
-            if let same = role.places(key: permission.key, rangeEnd: permission.rangeEnd).first {
+            if let same = role.positions(key: permission.key, rangeEnd: permission.rangeEnd).first {
                 role.permissions.update(at: same, to: permission)
             } else {
                 role.permissions.insert(permission)
@@ -223,9 +223,9 @@ package struct AuthTable: Sendable {
 
     package mutating func revokePermission(key: Bytes, rangeEnd: Bytes, from name: Bytes) throws(AuthError) {
         try changeRole(name) { role throws(AuthError) in
-            let places = role.places(key: key, rangeEnd: rangeEnd)
-            if places.isEmpty { throw .permissionNotGranted }
-            for place in places.reversed() { role.permissions.remove(at: place) }
+            let positions = role.positions(key: key, rangeEnd: rangeEnd)
+            if positions.isEmpty { throw .permissionNotGranted }
+            for position in positions.reversed() { role.permissions.remove(at: position) }
         }
     }
 

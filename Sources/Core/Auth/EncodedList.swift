@@ -30,9 +30,9 @@ struct EncodedList<Element: ListElement>: Sendable {
     var count: Int { offsets.count - 1 }
     var elements: [Element] { (0..<count).map { self[$0] } }
 
-    subscript(place: Int) -> Element {
+    subscript(position: Int) -> Element {
         bytes.withUnsafeBytes { bytes in
-            var reader = ProtoReader(UnsafeRawBufferPointer(rebasing: bytes[offsets[place]..<offsets[place + 1]]))
+            var reader = ProtoReader(UnsafeRawBufferPointer(rebasing: bytes[offsets[position]..<offsets[position + 1]]))
             do throws(WireError) {
                 _ = try reader.nextField()
                 return try Element(decoding: try reader.bytes())
@@ -43,30 +43,30 @@ struct EncodedList<Element: ListElement>: Sendable {
     }
 
     /// The positions of the elements with this key, in ascending order.
-    func places(of key: Bytes) -> [Int] {
+    func positions(of key: Bytes) -> [Int] {
         guard isSorted else { return (0..<count).filter { self[$0].sortKey == key } }
-        return Array(firstPlace { $0 >= key }..<firstPlace { $0 > key })
+        return Array(firstPosition { $0 >= key }..<firstPosition { $0 > key })
     }
 
     /// Inserts an element before the first one with a greater key.
     mutating func insert(_ element: Element) {
-        let place = firstPlace { $0 > element.sortKey }
-        replace(place..<place, with: element)
+        let position = firstPosition { $0 > element.sortKey }
+        replace(position..<position, with: element)
     }
 
-    mutating func remove(at place: Int) { replace(place..<place + 1, with: nil) }
+    mutating func remove(at position: Int) { replace(position..<position + 1, with: nil) }
 
     /// Replaces an element by one with the same key.
-    mutating func update(at place: Int, to element: Element) { replace(place..<place + 1, with: element) }
+    mutating func update(at position: Int, to element: Element) { replace(position..<position + 1, with: element) }
 
-    private func firstPlace(where isBehind: (Bytes) -> Bool) -> Int {
-        guard isSorted else { return (0..<count).first { isBehind(self[$0].sortKey) } ?? count }
+    private func firstPosition(where isAfter: (Bytes) -> Bool) -> Int {
+        guard isSorted else { return (0..<count).first { isAfter(self[$0].sortKey) } ?? count }
 
         var low = 0
         var high = count
         while low < high {
             let middle = (low + high) / 2
-            if isBehind(self[middle].sortKey) {
+            if isAfter(self[middle].sortKey) {
                 high = middle
             } else {
                 low = middle + 1
@@ -75,7 +75,7 @@ struct EncodedList<Element: ListElement>: Sendable {
         return low
     }
 
-    private mutating func replace(_ places: Range<Int>, with element: Element?) {
+    private mutating func replace(_ positions: Range<Int>, with element: Element?) {
         let field = element.map { element in
             Bytes(count: ProtoSize.message(Element.fieldNumber, element)) { buffer in
                 var writer = ProtoWriter(buffer)
@@ -83,13 +83,13 @@ struct EncodedList<Element: ListElement>: Sendable {
             }
         }
 
-        let old = offsets[places.lowerBound]..<offsets[places.upperBound]
+        let old = offsets[positions.lowerBound]..<offsets[positions.upperBound]
         bytes.replaceSubrange(old, with: field?.array ?? [])
 
         let growth = (field?.count ?? 0) - old.count
         offsets.withUnsafeMutableBufferPointer { offsets in
-            for place in places.upperBound..<offsets.count { offsets[place] &+= growth }
+            for position in positions.upperBound..<offsets.count { offsets[position] &+= growth }
         }
-        offsets.replaceSubrange(places, with: field == nil ? [] : [old.lowerBound])
+        offsets.replaceSubrange(positions, with: field == nil ? [] : [old.lowerBound])
     }
 }

@@ -67,12 +67,12 @@ package final class SimpleTokens: Sendable {
     package func user(of token: Bytes, now: UInt64) -> Bytes? {
         let deadline = now &+ timeToLive.load(ordering: .relaxed)
         return state.withLock { state in
-            guard let place = state.tokens.index(forKey: token), state.tokens.values[place].deadline > now,
-                !state.isRevoked(state.tokens.values[place])
+            guard let position = state.tokens.index(forKey: token), state.tokens.values[position].deadline > now,
+                !state.isRevoked(state.tokens.values[position])
             else { return nil }
 
-            state.tokens.values[place].deadline = deadline
-            return state.tokens.values[place].user
+            state.tokens.values[position].deadline = deadline
+            return state.tokens.values[position].user
         }
     }
 

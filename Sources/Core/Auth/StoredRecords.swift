@@ -23,7 +23,7 @@ package struct StoredUser: WireEncodable, Sendable {
         AuthUser(name: name, password: password, roles: roles.elements.map(\.bytes), options: options)
     }
 
-    func has(role: Bytes) -> Bool { !roles.places(of: role).isEmpty }
+    func has(role: Bytes) -> Bool { !roles.positions(of: role).isEmpty }
 
     package var encodedSize: Int {
         AuthUser(name: name, password: password, options: options).encodedSize + roles.bytes.count
@@ -52,8 +52,8 @@ package struct StoredRole: WireEncodable, Sendable {
     var value: AuthRole { AuthRole(name: name, permissions: permissions.elements) }
 
     /// The positions of the permissions with exactly this range, in ascending order.
-    func places(key: Bytes, rangeEnd: Bytes) -> [Int] {
-        permissions.places(of: key).filter { permissions[$0].rangeEnd == rangeEnd }
+    func positions(key: Bytes, rangeEnd: Bytes) -> [Int] {
+        permissions.positions(of: key).filter { permissions[$0].rangeEnd == rangeEnd }
     }
 
     package var encodedSize: Int { AuthRole(name: name).encodedSize + permissions.bytes.count }

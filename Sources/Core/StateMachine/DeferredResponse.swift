@@ -127,9 +127,9 @@ struct ResponseBuilder {
     /// Adds a `ResponseOp` to `TxnResponse.responses`. Its field `number` is the response, which ends with the rows.
     mutating func operation(_ number: UInt32, _ response: some WireEncodable, _ rows: DeferredRows?) {
         if let rows {
-            return operation(number) { answer in
-                answer.append(size: response.encodedSize) { response.write(to: &$0) }
-                answer.add(rows)
+            return operation(number) { builder in
+                builder.append(size: response.encodedSize) { response.write(to: &$0) }
+                builder.add(rows)
             }
         }
 

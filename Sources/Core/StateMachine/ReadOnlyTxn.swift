@@ -42,8 +42,8 @@ private struct ReadOnlyTxn {
     var comparedBytes = 0
 
     mutating func respond(_ request: TxnRequestView, header: ResponseHeader) throws(ApplyFailure) -> ApplyOutcome {
-        var answer = ResponseBuilder()
-        try execute(request, &answer)
+        var builder = ResponseBuilder()
+        try execute(request, &builder)
 
         var header = header
         header.revision = pin.revision
@@ -51,13 +51,13 @@ private struct ReadOnlyTxn {
         // A range that names an older revision needs a pin of its own.
         let store = self.store
         let pin = self.pin
-        return try answer.finish(header: header) { (oldest) throws(ApplyFailure) -> HistoryPin in
+        return try builder.finish(header: header) { (oldest) throws(ApplyFailure) -> HistoryPin in
             if oldest >= pin.revision { return pin }
             return try storing { () throws(StoreError) in try store.pinIfReadable(oldest) }
         }
     }
 
-    private mutating func execute(_ request: TxnRequestView, _ answer: inout ResponseBuilder) throws(ApplyFailure) {
+    private mutating func execute(_ request: TxnRequestView, _ builder: inout ResponseBuilder) throws(ApplyFailure) {
         var succeeded = true
         for compare in request.compare where succeeded {
             tally.ranges += 1
@@ -68,7 +68,7 @@ private struct ReadOnlyTxn {
             }
         }
 
-        answer.bool(2, succeeded)
+        builder.bool(2, succeeded)
         for operation in succeeded ? request.success : request.failure {
             switch operation {
             case .range(let range):
@@ -78,11 +78,11 @@ private struct ReadOnlyTxn {
                 tally.ranges += 1
                 let response = RangeResponse(header: ResponseHeader(revision: pin.revision))
                 let rows = DeferredRows(range, current: ReadPoint(pin.revision))
-                answer.operation(ResponseOpField.range, response, rows)
+                builder.operation(ResponseOpField.range, response, rows)
             case .txn(let nested):
-                try answer.operation(ResponseOpField.txn) { (answer) throws(ApplyFailure) in
-                    answer.message(1, ResponseHeader())
-                    try execute(nested, &answer)
+                try builder.operation(ResponseOpField.txn) { (builder) throws(ApplyFailure) in
+                    builder.message(1, ResponseHeader())
+                    try execute(nested, &builder)
                 }
             case .put, .deleteRange: throw .refused(.malformed)
             case .empty: break

@@ -20,7 +20,7 @@ package struct ResponseStep: ~Copyable {
 ///
 /// After `.wouldBlock`, plan `blockedRows` with another reader, `supply` the plan, and repeat the call.
 package final class ResponseReading {
-    private let answer: DeferredResponse
+    private let response: DeferredResponse
     private let reader: StoreReader
     /// The length of the message or of the rows of each mark that has been measured.
     private var lengths: [Int] = []
@@ -34,19 +34,19 @@ package final class ResponseReading {
     /// The number of field bytes that were returned so far.
     private var offset = 0
     /// The encoded `more` and `count` that follow the last returned rows.
-    private var ending: [UInt8] = []
+    private var pendingTrailer: [UInt8] = []
     /// The rows that the last call could not plan.
     package private(set) var blockedRows: DeferredRows?
     private var supplied: MovedPlan?
 
-    package init(_ answer: DeferredResponse, with reader: StoreReader) {
-        self.answer = answer
+    package init(_ response: DeferredResponse, with reader: StoreReader) {
+        self.response = response
         self.reader = reader
-        lengths.reserveCapacity(answer.marks.count)
+        lengths.reserveCapacity(response.marks.count)
     }
 
     /// The length of the response. Valid when everything has been measured.
-    package var length: Int { answer.fields.count + added }
+    package var length: Int { response.fields.count + added }
 
     /// Provides the plan of `blockedRows`.
     package func supply(_ plan: MovedPlan) { supplied = plan }
@@ -65,8 +65,8 @@ package final class ResponseReading {
 
     /// Measures the response up to the end of the next rows. Returns false when everything has been measured.
     package func measureNext() throws(StoreError) -> Bool {
-        while lengths.count < answer.marks.count {
-            let mark = answer.marks[lengths.count]
+        while lengths.count < response.marks.count {
+            let mark = response.marks[lengths.count]
             switch mark.kind {
             case .begin:
                 open.append((lengths.count, mark.offset + added))
@@ -89,7 +89,7 @@ package final class ResponseReading {
 
     /// The size of the tag and the length of the message that begins at a mark.
     private func headSize(_ index: Int) -> Int {
-        guard case .begin(let number) = answer.marks[index].kind else { return 0 }
+        guard case .begin(let number) = response.marks[index].kind else { return 0 }
         return ProtoSize.message(number, count: lengths[index]) - lengths[index]
     }
 
@@ -109,17 +109,17 @@ package final class ResponseReading {
     }
 
     private func advance() throws(StoreError) -> ResponseStep? {
-        if next > answer.marks.count { return nil }
+        if next > response.marks.count { return nil }
 
         var fields: [UInt8] = []
         // The rows of the previous step end here.
-        if next > 0, case .rows(let rows) = answer.marks[next - 1].kind, rows.isRange {
-            fields = ending
+        if next > 0, case .rows(let rows) = response.marks[next - 1].kind, rows.isRange {
+            fields = pendingTrailer
         }
 
-        while next < answer.marks.count {
-            let mark = answer.marks[next]
-            fields += answer.fields[offset..<mark.offset]
+        while next < response.marks.count {
+            let mark = response.marks[next]
+            fields += response.fields[offset..<mark.offset]
             offset = mark.offset
             next += 1
 
@@ -128,12 +128,12 @@ package final class ResponseReading {
             case .end: break
             case .rows(let rows):
                 let plan = try plan(rows)
-                if rows.isRange { ending = Self.trailer(more: plan.more, count: plan.count) }
+                if rows.isRange { pendingTrailer = Self.trailer(more: plan.more, count: plan.count) }
                 return ResponseStep(fields: fields, plan: plan)
             }
         }
 
-        fields += answer.fields[offset...]
+        fields += response.fields[offset...]
         next += 1
         return ResponseStep(fields: fields, plan: nil)
     }
@@ -177,9 +177,9 @@ package final class ResponseReading {
 extension ApplyOutcome {
     /// Reads all rows, for callers that need the whole response in one buffer.
     package func complete(with makeReader: () throws(StoreError) -> StoreReader) throws(StoreError) -> ApplyOutcome {
-        guard case .deferred(let answer) = self else { return self }
+        guard case .deferred(let response) = self else { return self }
 
-        let reading = ResponseReading(answer, with: try makeReader())
+        let reading = ResponseReading(response, with: try makeReader())
         while try reading.measureNext() {}
         return .response(
             try Bytes(count: reading.length) { (buffer) throws(StoreError) in try reading.writeAll(into: buffer) })

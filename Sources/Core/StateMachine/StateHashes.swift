@@ -51,11 +51,11 @@ package final class StateHashes: Sendable {
     /// Adds the hash of the state after the entry at `index`.
     package func note(index: LogIndex, hash: UInt32) {
         rings.withLock { rings in
-            for place in rings.indices where index.rawValue % rings[place].stride == 0 {
-                if rings[place].marks.count == rings[place].countMax {
-                    rings[place].marks.removeFirst()
+            for ring in rings.indices where index.rawValue % rings[ring].stride == 0 {
+                if rings[ring].marks.count == rings[ring].countMax {
+                    rings[ring].marks.removeFirst()
                 }
-                rings[place].marks.append(StateHashMark(index: index, hash: hash))
+                rings[ring].marks.append(StateHashMark(index: index, hash: hash))
             }
         }
     }

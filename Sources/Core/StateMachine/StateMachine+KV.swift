@@ -24,9 +24,9 @@ extension StateMachine {
             let response = PutResponse(header: header(revision: transaction.readRevision))
             guard let previous else { return .response(response.encoded()) }
 
-            var answer = ResponseBuilder()
-            answer.add(previous)
-            return answer.finish(header: response.header, in: store)
+            var builder = ResponseBuilder()
+            builder.add(previous)
+            return builder.finish(header: response.header, in: store)
         }
     }
 
@@ -93,10 +93,10 @@ extension StateMachine {
         return try store.write { (transaction) throws(ApplyFailure) -> ApplyOutcome in
             let (deleted, previous) = try deleteRange(request, in: &transaction)
 
-            var answer = ResponseBuilder()
-            answer.number(2, deleted)
-            if let previous { answer.add(previous) }
-            return answer.finish(header: header(revision: transaction.readRevision), in: store)
+            var builder = ResponseBuilder()
+            builder.number(2, deleted)
+            if let previous { builder.add(previous) }
+            return builder.finish(header: header(revision: transaction.readRevision), in: store)
         }
     }
 

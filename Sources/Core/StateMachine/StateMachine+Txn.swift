@@ -21,9 +21,9 @@ extension StateMachine {
             // counts in its metrics.
             if request.mayWrite { closeTally() }
 
-            var answer = ResponseBuilder()
-            try execute(request, in: &transaction, path: &path, &answer)
-            return answer.finish(header: header(revision: transaction.readRevision), in: store)
+            var builder = ResponseBuilder()
+            try execute(request, in: &transaction, path: &path, &builder)
+            return builder.finish(header: header(revision: transaction.readRevision), in: store)
         }
     }
 
@@ -77,10 +77,10 @@ extension StateMachine {
     /// before. The response of a nested transaction has an empty header. Source: etcd.
     private func execute(
         _ request: TxnRequestView, in transaction: inout WriteTransaction, path: inout TxnPath,
-        _ answer: inout ResponseBuilder
+        _ builder: inout ResponseBuilder
     ) throws(ApplyFailure) {
         let succeeded = path.next()
-        answer.bool(2, succeeded)
+        builder.bool(2, succeeded)
 
         for operation in succeeded ? request.success : request.failure {
             switch operation {
@@ -88,20 +88,20 @@ extension StateMachine {
                 tally.ranges += 1
                 let header = ResponseHeader(revision: transaction.readRevision)
                 let rows = DeferredRows(range, in: transaction)
-                answer.operation(ResponseOpField.range, RangeResponse(header: header), rows)
+                builder.operation(ResponseOpField.range, RangeResponse(header: header), rows)
             case .put(let put):
                 let previous = try self.put(put, in: &transaction)
                 let header = ResponseHeader(revision: transaction.readRevision)
-                answer.operation(ResponseOpField.put, PutResponse(header: header), previous)
+                builder.operation(ResponseOpField.put, PutResponse(header: header), previous)
             case .deleteRange(let delete):
                 let (deleted, previous) = try deleteRange(delete, in: &transaction)
                 let header = ResponseHeader(revision: transaction.readRevision)
                 let response = DeleteRangeResponse(header: header, deleted: deleted)
-                answer.operation(ResponseOpField.deleteRange, response, previous)
+                builder.operation(ResponseOpField.deleteRange, response, previous)
             case .txn(let nested):
-                try answer.operation(ResponseOpField.txn) { (answer) throws(ApplyFailure) in
-                    answer.message(1, ResponseHeader())
-                    try execute(nested, in: &transaction, path: &path, &answer)
+                try builder.operation(ResponseOpField.txn) { (builder) throws(ApplyFailure) in
+                    builder.message(1, ResponseHeader())
+                    try execute(nested, in: &transaction, path: &path, &builder)
                 }
             case .empty: break
             }

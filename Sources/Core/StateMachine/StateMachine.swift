@@ -259,24 +259,24 @@ package final class StateMachine: Sendable {
 
         return try payload.withUnsafeBytes { (bytes) throws(StoreError) -> Applied in
             var requestID: UInt64 = 0
-            var isSecret = false
+            var hidesOutcome = false
             do throws(ApplyFailure) {
                 let request = try decoding { () throws(WireError) in try InternalRaftRequestView(decoding: bytes) }
                 requestID = request.id
 
                 // A corrupt member applies all requests, but must not respond from its wrong state. It reports a
                 // timeout, which tells the client that the outcome is unknown.
-                isSecret = isCorrupt && request.body.dependsOnStore
+                hidesOutcome = isCorrupt && request.body.dependsOnStore
 
                 let caller = Caller(name: Bytes(copying: request.userName), revision: request.authRevision)
                 if authorizer.table.isEnabled { try authorize(request.body, by: caller) }
 
                 let response = try dispatch(request.body, by: caller, now: now)
-                return Applied(requestID: requestID, outcome: isSecret ? .refused(.timeout) : response)
+                return Applied(requestID: requestID, outcome: hidesOutcome ? .refused(.timeout) : response)
             } catch {
                 switch error {
                 case .refused(let reason):
-                    return Applied(requestID: requestID, outcome: .refused(isSecret ? .timeout : reason))
+                    return Applied(requestID: requestID, outcome: .refused(hidesOutcome ? .timeout : reason))
                 case .broken(let reason): throw reason
                 }
             }

@@ -9,7 +9,7 @@ extension Store {
     /// `persisted`, before it takes another batch. Backend thread.
     package func nextBatch(maxBytes: Int) -> PersistBatch? {
         backendOwner.check("the store's persisting side")
-        invariant(!isBatchOut.load(ordering: .relaxed), "the previous batch is not persisted yet")
+        invariant(!isBatchInFlight.load(ordering: .relaxed), "the previous batch is not persisted yet")
 
         var batch = PersistBatch()
         let mark = takeMarkAndMeta(&batch, maxBytes: maxBytes)
@@ -28,7 +28,7 @@ extension Store {
         }
 
         if batch.isEmpty { return nil }
-        isBatchOut.store(true, ordering: .relaxed)
+        isBatchInFlight.store(true, ordering: .relaxed)
         return batch
     }
 
@@ -106,8 +106,8 @@ extension Store {
     /// Publishes that `batch` is durable, and trims the tail to its budget. Backend thread.
     package func persisted(_ batch: PersistBatch) {
         backendOwner.check("the store's persisting side")
-        invariant(isBatchOut.load(ordering: .relaxed), "a batch is persisted that was never taken")
-        isBatchOut.store(false, ordering: .relaxed)
+        invariant(isBatchInFlight.load(ordering: .relaxed), "a batch is persisted that was never taken")
+        isBatchInFlight.store(false, ordering: .relaxed)
         measureBackend()
         guard batch.endsEntry else { return }
 

@@ -24,7 +24,7 @@ package final class Store: @unchecked Sendable {
     let applyOwner = ThreadOwner()
     let backendOwner = ThreadOwner()
     /// True from `nextBatch` until `persisted`.
-    let isBatchOut = Atomic<Bool>(false)
+    let isBatchInFlight = Atomic<Bool>(false)
     private let publishedRevision: Atomic<Int64>
     private let wantsPrevious = Atomic<Bool>(false)
     let tailIsFull = Atomic<Bool>(false)
@@ -107,7 +107,7 @@ package final class Store: @unchecked Sendable {
                 metaBytes: state.metaBytes,
                 rowBytes: state.index.totals.liveRowBytes, tailBytes: state.tail.bytes,
                 unpersistedBytes: state.unpersistedBytes, pendingDeletions: state.pendingDeletions,
-                wantsCommit: state.persistedIndex < state.pressingIndex)
+                wantsCommit: state.persistedIndex < state.commitRequestIndex)
         }
     }
 

@@ -107,7 +107,7 @@ struct StoreState: ~Copyable {
     var appliedIndex = LogIndex.zero
     var appliedTerm = Term.zero
     /// The last entry that has asked for a commit.
-    var pressingIndex = LogIndex.zero
+    var commitRequestIndex = LogIndex.zero
 
     /// Points where a batch may end, oldest first.
     var marks = Deque<PersistMark>()
@@ -152,7 +152,7 @@ struct StoreState: ~Copyable {
     var unpersistedBytes: Int { tailBytesAdded - tailBytesPersisted }
 
     /// Asks that the entry that is being applied is persisted soon.
-    mutating func askForCommit() { pressingIndex = appliedIndex.advanced(by: 1) }
+    mutating func askForCommit() { commitRequestIndex = appliedIndex.advanced(by: 1) }
 
     /// The oldest pinned revision; `Int64.max` if none is pinned.
     var oldestPin: Int64 {

@@ -33,8 +33,8 @@ extension StateMachine {
         store(request.change)
         publish()
 
-        let answer = Applied(requestID: request.requestID, outcome: .response(response(to: request.change)))
-        return (answer, request.configurationChange)
+        let applied = Applied(requestID: request.requestID, outcome: .response(response(to: request.change)))
+        return (applied, request.configurationChange)
     }
 
     /// Updates the store after a change of the table.
