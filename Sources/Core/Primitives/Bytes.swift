@@ -3,7 +3,7 @@
 //
 // Owner: none. All types are values, and any thread may use its own copy. The only shared state is `reportViolation`.
 //
-// Invariant: nothing here reads a clock, a file or the system's randomness, so the same input gives the same result.
+// Invariant: nothing here reads a clock, a file or the system's randomness, so the simulator can use all of it.
 
 public import Glibc
 

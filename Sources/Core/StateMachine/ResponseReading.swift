@@ -57,7 +57,6 @@ package final class ResponseReading {
         do throws(StoreError) {
             return try rows.plan(with: reader)
         } catch {
-
             blockedRows = rows
             throw error
         }
@@ -100,7 +99,6 @@ package final class ResponseReading {
         do throws(StoreError) {
             return try advance()
         } catch {
-
             // The caller repeats the step after `.wouldBlock`.
             next = nextBefore
             offset = offsetBefore

@@ -14,7 +14,6 @@ extension StateMachine {
             do throws(ApplyFailure) {
                 try check(request, in: &transaction)
             } catch {
-
                 // Like etcd, count the lookup of a missing key as a range.
                 if case .refused(.keyNotFound) = error { tally.ranges += 1 }
                 throw error

@@ -154,7 +154,6 @@ extension CompareView {
             do throws(StoreError) {
                 isMet = try holds(forKey: key, version, in: transaction)
             } catch {
-
                 failure = error
                 isMet = false
             }

@@ -193,7 +193,6 @@ package final class StateMachine: Sendable {
             do {
                 members.append(try MemberCodec.decode(value))
             } catch {
-
                 throw .unreadable(key: key, detail: "\(error)")
             }
         }
@@ -350,7 +349,6 @@ func storing<T: ~Copyable>(_ body: () throws(StoreError) -> T) throws(ApplyFailu
     do throws(StoreError) {
         return try body()
     } catch {
-
         switch error {
         case .compacted: throw .refused(.compacted)
         case .futureRevision: throw .refused(.futureRevision)

@@ -107,8 +107,8 @@ package protocol BackendReader: AnyObject {
     /// The number of records. The backend knows it without counting.
     func recordCount() throws(StoreError) -> Int
 
-    /// Passes the catalog's blocks whose keys are at least `revision` to `body`, in order, until it returns false. Their
-    /// bytes are valid until `end()`.
+    /// Passes the catalog's blocks whose keys are at least `revision` to `body`, in order, until it returns false.
+    /// Their bytes are valid until `end()`.
     func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) throws(StoreError)
 
     /// Reads one entry of the meta table; nil if there is none.

@@ -133,8 +133,7 @@ struct KeyEntry {
     // MARK: Folding
 
     // A folded entry stores its put in these fields, highest bits first:
-    // - In `bits`: the distance from the tombstone (27 bits), the age (23), the version number (10), the lease flag
-    //   (1).
+    // - In `bits`: the distance from the tombstone (27 bits), the age (23), the version number (10), `hasLease` (1).
     // - In `recordBytes`: the size of the record (22 bits), the sub revision (10).
 
     /// True if the key is deleted, and its only older version is packed into the entry.

@@ -6,7 +6,7 @@ extension KeyIndex {
     private static var loadedFill: Int { IndexNode.capacity - 6 }
 
     /// Adds a version to an index that is being loaded, and returns the key's entry. The keys must ascend, and so must
-    /// the versions of each key. Until `finishLoading`, the index is only a chain of leaves, and `root` is the last one.
+    /// the versions of each key. Until `finishLoading`, the index is a chain of leaves, and `root` is the last one.
     @inline(__always)
     mutating func load(_ version: KeyVersion, _ key: UnsafeRawBufferPointer) -> UnsafeMutablePointer<KeyEntry> {
         versionCount += 1

@@ -29,8 +29,8 @@ extension StoreReader {
         return found
     }
 
-    /// Reads up to `maxEvents` events of a persisted revision, from a sub revision on, without previous records. Returns
-    /// nil if the revision has been compacted.
+    /// Reads up to `maxEvents` events of a persisted revision, from a sub revision on, without previous records.
+    /// Returns nil if the revision has been compacted.
     package func historySlice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice? {
         threadOwner.check("a store reader")
         try disk.begin()
