@@ -57,7 +57,7 @@ JOBS  := --jobs $(shell expr $$(nproc) + 2)
 DEBUG := $(JOBS) --disable-index-store -debug-info-format none -Xswiftc -use-ld=lld
 # Compiling each module as a whole takes a third less time, but an edit then compiles all of its module again.
 WHOLE := $(addprefix -Xswiftc ,-whole-module-optimization -disable-batch-mode -no-emit-module-separately-wmo -num-threads 2 \
-    $(addprefix -Xfrontend ,-enable-single-module-llvm-emission -disable-llvm-verify))
+    -Xfrontend -disable-llvm-verify)
 
 RELEASE_COMMAND := $(RELEASE_BUILD) -c release $(JOBS) --static-swift-stdlib $(FAST) $(SMALL) $(PORTABLE)
 BUILD.release := MARTLET_BUILD=release ./scripts/build $(SCRATCH)/release env $(RELEASE_COMMAND)
