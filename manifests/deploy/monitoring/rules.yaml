@@ -8,7 +8,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value }} members of {{ $labels.job }} do not answer"
+      summary: "{{ $value }} members of {{ $labels.job }} do not respond"
   - alert: MartletNoLeader
     expr: min by (instance) (etcd_server_has_leader{job="martlet"}) == 0
     for: 1m
