@@ -58,7 +58,10 @@ extension StartStep {
     /// The steps without their values. The raw value names a step in the log.
     package enum Kind: String, CaseIterable, Sendable {
         case settleLayout, convert, installSnapshot, look, askNamedPeers, askCallers, askOwnAddress, found, join
-        case fetchStore, replaceLog, moveAside, beginRecovery, beginAnew, giveWay, forgetForce, ignoreForce, force
+        case fetchStore, replaceLog
+        // Earlier releases log the step under this name.
+        case moveAside = "setAside"
+        case beginRecovery, beginAnew, giveWay, forgetForce, ignoreForce, force
         case serve, refuse
     }
 
