@@ -166,7 +166,7 @@ extension ResourceStoreTests {
                 ),
                 (
                     "apiVersion: v1\nkind: \" ConfigMap\"\nmetadata: {name: a}\n",
-                    ":2: kind: \" ConfigMap\" may have only"
+                    ":2: kind: \" ConfigMap\" may contain only"
                 ),
                 ("apiVersion: v1\nkind: configmap\nmetadata: {name: a}\n", ":2: kind: must be ConfigMap"),
                 ("- a\n- b\n", ":1: a document must be an object"),

@@ -17,7 +17,7 @@ extension ServerTests {
                 let arguments = ["--endpoints", members.endpoints, "top", "--once", "--interval", "100ms"]
                 // The tool may consider a slow member down, and a member may not have published its name yet.
                 let rows = try await table(arguments) { text, rows in
-                    text.contains("3 members, 3 answering") && rows.dropFirst(2).map(\.first) == ["m1", "m2", "m3"]
+                    text.contains("3 members, 3 responding") && rows.dropFirst(2).map(\.first) == ["m1", "m2", "m3"]
                         && rows.dropFirst(2).filter { $0.contains("leader") }.count == 1
                 }
                 #expect(rows.count == 5)
@@ -33,7 +33,7 @@ extension ServerTests {
                     #expect(row[12].hasSuffix("ms") && row[13].hasSuffix("ms"), "\(row)")
                 }
                 await members.servers[2].killHard()
-                let after = try await table(arguments) { text, _ in text.contains("3 members, 2 answering") }
+                let after = try await table(arguments) { text, _ in text.contains("3 members, 2 responding") }
                 #expect(after.contains { $0.first == "m3" && $0.contains("down") })
             }
         }
