@@ -76,7 +76,7 @@ struct TopTests {
         let lines = TopView(now, before: before, base: before).lines()
         #expect(
             lines == [
-                "cluster abc   4 members, 2 responding   leader a, term 4   revision 300   NO QUORUM ANSWERS", "",
+                "cluster abc   4 members, 2 responding   leader a, term 4   revision 300   NO QUORUM RESPONDS", "",
                 "MEMBER  ID  ROLE       TERM  INDEX  APPLIED  LAG  DB SIZE  IN USE  WRITES/S  FSYNC P99  RTT  NOTES",
                 "a       1   leader        4    100      100    0      0 B     0 B       100          -    -",
                 "b       2   follower      4     90       80   20      0 B     0 B       1.0          -    -  "

@@ -74,7 +74,7 @@ struct AccessRuleTests {
                     ClientCertificateReport(name: name, address: "", endTime: 20 * 86_400)
                 ]
             }
-            #expect(found.map(\.command) == ["martletctl certificate issue \(word) --out-dir FOLDER --renew"])
+            #expect(found.map(\.command) == ["martletctl certificate issue \(word) --out-dir DIRECTORY --renew"])
             #expect(found.map(\.severity) == [.warning])
         }
     }

@@ -124,7 +124,7 @@ extension SnapshotError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .damaged(let offset, let detail): "the snapshot is damaged at offset \(offset): \(detail)"
-        case .truncated(let offset): "the snapshot is cut off at offset \(offset)"
+        case .truncated(let offset): "the snapshot is truncated at offset \(offset)"
         case .notSnapshot: "not a snapshot of Martlet"
         case .unsupportedVersion(let version): "the snapshot has format version \(version), which is not known"
         case .itemTooLarge(let bytes): "an item of \(bytes) bytes is too large for a snapshot"

@@ -69,7 +69,7 @@ extension WriteAheadLog {
         let free = freeBytes
         let bytes = sizing.segment(free: free)
         guard free - bytes >= sizing.reserve else {
-            throw WALError(.noSpace, "no room to spare for the next segment", file: directory)
+            throw WALError(.noSpace, "no space to spare for the next segment", file: directory)
         }
         try reserveSpare(bytes: bytes)
     }
@@ -306,7 +306,7 @@ extension WriteAheadLog {
     /// Returns `.noSpace` for a full disk, which leaves the log usable. Every other error stops the log.
     private func failUnlessNoSpace(_ error: IOError) -> WALError {
         guard error.isNoSpace else { return fail(error) }
-        return WALError(.noSpace, "no room for the next segment", file: directory, cause: error)
+        return WALError(.noSpace, "no space for the next segment", file: directory, cause: error)
     }
 }
 

@@ -30,7 +30,7 @@ struct ServerCheck {
     private var token: Finding? {
         guard !hasSavedToken else { return nil }
         return Finding(
-            .critical, .recoveryFileStale, "Neither the backups nor the recovery file contain the token of k3s' data.",
+            .critical, .recoveryFileStale, "Neither the backups nor the recovery file contains the token of k3s' data.",
             why: "On a new machine, k3s cannot read a restored store without that token.",
             remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
             command: "martletctl setup")

@@ -235,7 +235,7 @@ extension ServerTests {
             cases.append(("digest", digest, "Error: expected sha256 "))
             cases.append(
                 ("no digest", whole.dropLast(32), "Error: snapshot missing hash but --skip-hash-check=false\n"))
-            cases.append(("cut off", whole.prefix(whole.count / 2 / 512 * 512 + 32), "is cut off at offset"))
+            cases.append(("cut off", whole.prefix(whole.count / 2 / 512 * 512 + 32), "is truncated at offset"))
             cases.append(("empty", Data(), "is not a snapshot\n"))
             let directory = folder.path("data")
             for (name, bytes, text) in cases {

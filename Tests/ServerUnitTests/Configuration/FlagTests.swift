@@ -291,7 +291,7 @@ import Testing
         #expect(Self.refusal(secure).contains("an https peer URL needs --peer-cert-file"))
         #expect(try Self.parse(secure + ["--peer-auto-tls"]).peerTLS.isAutomatic)
         let names = ["--peer-cert-allowed-cn=a,b", "--peer-cert-allowed-hostname=c"]
-        #expect(Self.refusal(names).contains("exclude each other"))
+        #expect(Self.refusal(names).contains("are mutually exclusive"))
         #expect(try Self.parse([names[0]]).peerTLS.allowedCommonNames == ["a", "b"])
         // This is one member with two URLs.
         let twice = "a=http://10.0.0.1:2380,a=http://10.1.0.1:2380"

@@ -54,7 +54,7 @@ package struct Remedies: Sendable {
     /// How a store-only member gets back into its cluster.
     package var replacementOfStoreOnly: String {
         "Run `martletctl invite --store-only` on a server. Then "
-            + (isSetUp ? "run its join command on this host" : "recreate this container with the new code")
+            + (isSetUp ? "run its join command on this host" : "recreate this container with the new join code")
             + ", which moves the old data aside. If all servers are lost, keep that data, and see \"Two servers\" in "
             + "the manual"
     }

@@ -28,7 +28,7 @@ extension StartPlan {
         switch facts.certificates {
         case .unchecked: return .renewCertificates
         case .usable: return .proceed
-        case .unmade(let file, let fault): return refuse(.unusable("cannot make \(file): \(fault)"))
+        case .unmade(let file, let fault): return refuse(.unusable("cannot create \(file): \(fault)"))
         case .lost(let file): return refuse(.lostFile("\(file) is damaged or missing, and so is the CA's key"))
         }
     }

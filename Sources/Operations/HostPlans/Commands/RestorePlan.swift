@@ -273,7 +273,7 @@ extension HostPlan {
         if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnDirectory {
             tell(
                 "warning",
-                "only the leader writes backups, and this directory may lack those from after another member became "
+                "only the leader writes backups, and this directory may lack those written after another member became "
                     + "the leader. Compare `martletctl backup list` on the other hosts")
             isDoubtful = true
         }

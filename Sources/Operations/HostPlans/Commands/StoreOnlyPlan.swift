@@ -36,7 +36,7 @@ extension HostPlan {
         var plan = HostPlan()
         plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and writes no backups")
         let old: StoreFacts.Member? = store.others.first(where: \.isStoreOnly)
-        if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the code is used") }
+        if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the join code is used") }
         plan.summary += priceOfStoreOnly
         plan.steps = [.inviteStoreOnly(replacing: old?.id, seconds: seconds)]
         return plan

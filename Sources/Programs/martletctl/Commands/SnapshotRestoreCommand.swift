@@ -64,14 +64,14 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(
         name: .customLong("initial-advertise-peer-urls"),
         help:
-            "List of this member's peer URLs to advertise to the rest of the cluster; \(SnapshotRestore.defaultPeerURL) unless given or kept by --replace."
+            "List of this member's peer URLs to advertise to the rest of the cluster; \(SnapshotRestore.defaultPeerURL) by default. --replace keeps the old ones."
     )
     var initialAdvertisePeerURLs: String?
 
     @Flag(help: "Do not check the snapshot's hash. A member's data file needs this, because it has none.")
     var skipHashCheck = false
 
-    @Option(help: "How much to increase the latest revision after restore; \(Self.revisionBump) unless given.")
+    @Option(help: "How much to increase the latest revision after restore; \(Self.revisionBump) by default.")
     var bumpRevision: UInt64?
 
     @Flag(inversion: .prefixedNo, help: "Mark everything before the latest revision after restore as compacted.")

@@ -242,7 +242,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard toTime == nil || toRevision == nil else {
-            throw CommandError.badArguments("--to-revision and --to-time exclude each other")
+            throw CommandError.badArguments("--to-revision and --to-time are mutually exclusive")
         }
         guard toRevision ?? 1 > 0 else { throw CommandError.badArguments("--to-revision must be positive") }
         try await consent.run { command in

@@ -59,7 +59,7 @@ package struct TopView: Sendable {
         if let revision = responding.compactMap({ $0.status?.header.revision }).max() {
             parts.append("revision \(revision)")
         }
-        if votersUp < voters.count / 2 + 1 { parts.append("NO QUORUM ANSWERS") }
+        if votersUp < voters.count / 2 + 1 { parts.append("NO QUORUM RESPONDS") }
         return parts.joined(separator: "   ")
     }
 

@@ -10,7 +10,7 @@ struct OriginOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "A directory or s3://BUCKET/PREFIX with backups, or a snapshot of Martlet or etcd; the store's own history "
-                + "unless given.", valueName: "source"), completion: .file())
+                + "by default.", valueName: "source"), completion: .file())
     var from: String?
 
     @Flag(help: "Accept a snapshot without its hash, such as a copy of a member's data file.")
@@ -80,7 +80,7 @@ struct MomentOptions: ParsableArguments {
 
     func check(_ origin: OriginOptions) throws(CommandError) {
         guard toRevision == nil || toTime == nil else {
-            throw .badArguments("--to-revision and --to-time exclude each other")
+            throw .badArguments("--to-revision and --to-time are mutually exclusive")
         }
         guard toRevision ?? 1 > 0 else { throw .badArguments("--to-revision must be positive") }
         if let toTime { _ = try LocationOptions.time(toTime, flag: "--to-time") }

@@ -21,7 +21,7 @@ struct UndeleteCommand: AsyncParsableCommand {
             --yes runs the plan. No existing key is overwritten. If the object was already gone or terminating at \
             --to-revision or --to-time, the deletion before that moment is undone.
 
-            The writes bypass the API server and its admission. With --from, the command needs room for a temporary \
+            The writes bypass the API server and its admission. With --from, the command needs space for a temporary \
             copy of the store in TMPDIR.
             """)
 

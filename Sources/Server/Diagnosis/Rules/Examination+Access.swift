@@ -42,14 +42,14 @@ extension Examination {
             remedy =
                 "A voter renews the administrator's certificate, but not your copy of it. Copy the files again from a "
                 + "voter's host (VOTER) into the directory of your copy:"
-            command = "scp 'VOTER:/var/lib/martlet/pki/*' \(Self.word(directory, otherwise: "FOLDER"))"
+            command = "scp 'VOTER:/var/lib/martlet/pki/*' \(Self.word(directory, otherwise: "DIRECTORY"))"
         } else if hasOwnAuthority {
             remedy =
                 "Run this on the client's host, with the administrator's certificate. --out-dir is the directory with "
                 + "the client's certificate. The client must then connect again:"
             command =
                 "martletctl certificate issue \(Self.word(client.name, otherwise: "NAME")) "
-                + "--out-dir \(Self.word(directory, otherwise: "FOLDER")) --renew"
+                + "--out-dir \(Self.word(directory, otherwise: "DIRECTORY")) --renew"
         }
         add(
             left < Limits.certificateCriticalSeconds ? .critical : .warning,

@@ -218,7 +218,7 @@ package enum Rule: String, CaseIterable, Sendable {
             "k3s is enabled, but is stopped, has been starting for five minutes, or keeps exiting."
         case .restoreBlocked: "A setting would make `martletctl restore` refuse."
         case .recoveryFileStale:
-            "Neither the saved server settings nor the recovery file contain the token of k3s' data."
+            "Neither the saved server settings nor the recovery file contains the token of k3s' data."
         case .electionTimers:
             "A note: several servers have Kubernetes' own [election timers](../operating/k3s-settings.md#election-timers), "
                 + "and nobody has chosen them. It is a warning if a change of the timers is unfinished, or if two "

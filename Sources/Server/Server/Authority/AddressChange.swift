@@ -56,10 +56,10 @@ struct AddressChange {
         for (member, failures) in answers {
             // The holder of the key at the old address may be the original of which this member is a copy.
             if let (url, _) = zip(recorded, failures).first(where: { $1.isEmpty }) {
-                return .keep(reason: "\(url) still answers with this member's key")
+                return .keep(reason: "\(url) still responds with this member's key")
             }
             if let (url, failure) = zip(given, failures.dropFirst(recorded.count)).first(where: { !$1.isEmpty }) {
-                return .keep(reason: "member \(member.id) cannot dial \(url): \(failure)")
+                return .keep(reason: "member \(member.id) cannot connect to \(url): \(failure)")
             }
         }
         let agreeing = table.voters.count { id in id == own || answers.contains { $0.member.id == id } }

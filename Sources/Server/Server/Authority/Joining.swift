@@ -53,7 +53,7 @@ final class Joining {
     private func join(publicKey: [UInt8], _ tls: PeerTLS, isPatient: Bool) async throws {
         if !configuration.hasGivenPeerURLs, let url = token.urls.first(where: { !$0.isLoopback }) {
             throw refusal(
-                "the member at \(url) cannot dial this one at localhost: give --initial-advertise-peer-urls "
+                "the member at \(url) cannot connect to this one at localhost: give --initial-advertise-peer-urls "
                     + "and --listen-peer-urls, as `martletctl token create --print-join-command` shows")
         }
         var request = [

@@ -234,7 +234,7 @@ struct MemberUpkeep: Sendable {
                 !table.members.contains(where: { peers.isDialled(by: $0.id) }) || configuration.movedMembers != nil
             else { return }
             if isSettled || !peers.borrowers().isEmpty {
-                return warnOfAddress(own, reason: "no member has dialled the recorded URLs")
+                return warnOfAddress(own, reason: "no member has connected to the recorded URLs")
             }
             try? await Task.pause(for: .milliseconds(250))
         }

@@ -69,7 +69,7 @@ extension FlagTable {
             }, switches: ["enable-distributed-tracing", "experimental-enable-distributed-tracing"])
 
     private static let others =
-        Flag.ignored("the server does not dial itself", ["client-cert-file", "client-key-file"])
+        Flag.ignored("the server does not connect to itself", ["client-cert-file", "client-key-file"])
         + Flag.ignored(
             "there is no proxy",
             [

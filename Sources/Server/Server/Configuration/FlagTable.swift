@@ -230,7 +230,8 @@ enum FlagTable {
         .text("peer-cert-file", "FILE", "certificate for peers, as server and as client", \.peerTLS.certificateFile),
         .text("peer-key-file", "FILE", "key of the peer certificate", \.peerTLS.keyFile),
         .text(
-            "peer-client-cert-file", "FILE", "another certificate to dial peers with", \.peerTLS.clientCertificateFile),
+            "peer-client-cert-file", "FILE", "a separate certificate for connections to peers",
+            \.peerTLS.clientCertificateFile),
         .text("peer-client-key-file", "FILE", "key of that certificate", \.peerTLS.clientKeyFile),
         .text(
             "peer-trusted-ca-file", "FILE", "CA of peer certificates; with it, every peer needs a certificate",
@@ -244,7 +245,7 @@ enum FlagTable {
         .list(
             "peer-cert-allowed-hostname", "NAME,...", "names allowed in peer certificates", \.peerTLS.allowedHostnames),
         .boolean(
-            "peer-skip-client-san-verification", "do not look for a dialling peer's address in its certificate",
+            "peer-skip-client-san-verification", "do not look for a connecting peer's address in its certificate",
             \.peerTLS.skipsClientSANVerification),
     ]
 

@@ -33,7 +33,7 @@ package struct PeerTLSFlags: Sendable {
             throw ConfigurationError("--peer-client-cert-auth needs --peer-trusted-ca-file")
         }
         if !allowedCommonNames.isEmpty, !allowedHostnames.isEmpty {
-            throw ConfigurationError("--peer-cert-allowed-cn and --peer-cert-allowed-hostname exclude each other")
+            throw ConfigurationError("--peer-cert-allowed-cn and --peer-cert-allowed-hostname are mutually exclusive")
         }
     }
 }

@@ -129,7 +129,7 @@ extension Flag {
     }
 
     static let movedMembers = custom(
-        "moved-members", "NAME=URL,...", "where to dial other members whose recorded peer URLs are out of date"
+        "moved-members", "NAME=URL,...", "where to reach other members whose recorded peer URLs are out of date"
     ) { (configuration, text) throws(ConfigurationError) in
         configuration.movedMembers = try? InitialCluster(parsing: text)
         guard configuration.movedMembers != nil || text.isEmpty else {

@@ -169,7 +169,7 @@ final class ApplyThread {
             : ["reason": "quota", "live-bytes": "\(liveBytes)", "quota-bytes": "\(quota.bytes)"]
         switch proposal.action {
         case .raise: logger.warning("raising alarm NOSPACE", metadata: reason)
-        case .clear: logger.info("clearing alarm NOSPACE: there is room again", metadata: reason)
+        case .clear: logger.info("clearing alarm NOSPACE: there is free space again", metadata: reason)
         }
         alarms.propose(proposal)
     }

@@ -166,7 +166,7 @@ final class LogOwner {
         if turn.isDiskFull {
             logger.error("the disk of the log is full: writes that grow the store are refused")
         } else {
-            logger.info("the disk of the log has room again")
+            logger.info("the disk of the log has free space again")
         }
     }
 }

@@ -45,7 +45,7 @@ final class IncomingStore: SnapshotSink {
         let free = Int64(clamping: (try? files.freeBytes(layout.snap)) ?? 0)
         if failures.allowsTransfer(freeBytes: free, now: SystemClock.uptimeSeconds) { return nil }
         return "the disk of \(layout.snap) has refused \(failures.count) stores, the last with \(failures.freeBytes) "
-            + "bytes free; the next transfer begins when it has more room, or after an hour"
+            + "bytes free; the next transfer begins when it has more space, or after an hour"
     }
 
     /// Counts a transfer that the disk has refused, after its file was removed.

@@ -51,7 +51,9 @@ final class StartListener: AbsentMember {
     func called(by caller: PeerCaller) { callers.withLock { if $0.count < Self.callersMax { $0.append(caller) } } }
 
     func distrusted(_ address: SocketAddress?, reason: String) {
-        lastRejection.withLock { $0 = "\(address?.ipAddress ?? "a machine") dials it with another CA (\(reason))" }
+        lastRejection.withLock {
+            $0 = "\(address?.ipAddress ?? "a machine") connects to it with another CA (\(reason))"
+        }
     }
 
     func membersBytes() -> Bytes { MemberList.encode(member.members) }

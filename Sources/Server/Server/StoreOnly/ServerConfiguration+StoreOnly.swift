@@ -71,7 +71,7 @@ extension ServerConfiguration {
         guard let storeOnly else { return [] }
         guard !createsAuthority, !forceNewCluster, joinToken?.isStoreOnly != false else {
             throw ConfigurationError(
-                "--store-only needs --join with the code of `martletctl invite --store-only`. It cannot create a "
+                "--store-only needs --join with the code from `martletctl invite --store-only`. It cannot create a "
                     + "cluster, and cannot use the token of a server")
         }
         return (storeOnly.urls + [("name", "store-only")]).filter { !given.contains($0.flag) }.map {

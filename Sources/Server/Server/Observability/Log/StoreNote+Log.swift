@@ -9,7 +9,7 @@ extension Logger {
             error(
                 "the disk of the store is full: writes that grow it are refused",
                 metadata: ["free-bytes": "\(free)", "needed-bytes": "\(needed)"])
-        case .diskHasRoom: info("the disk of the store has room again")
+        case .diskHasRoom: info("the disk of the store has free space again")
         case .returnedSpace(let bytes):
             info("returned free space to the file system", metadata: ["bytes": "\(bytes)"])
         case .cannotReturnSpace(let words):
