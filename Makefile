@@ -20,7 +20,7 @@ joined = $(subst $() ,$1,$(strip $2))
 # swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
-# ARCH=arm64 on an x86 host is a cross build, with a toolchain and a folder of its own.
+# ARCH=arm64 on an x86 host is a cross build, with a toolchain and a directory of its own.
 HOST_ARCH := $(patsubst x86_64,amd64,$(patsubst aarch64,arm64,$(shell uname -m)))
 ARCH      := $(HOST_ARCH)
 ifeq ($(ARCH),$(HOST_ARCH))

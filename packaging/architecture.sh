@@ -29,7 +29,7 @@ library_path() {
     return 1
 }
 
-# copy_licences FOLDER: copies the licences of the Debian packages whose files are inside the programs.
+# copy_licences DIRECTORY: copies the licences of the Debian packages whose files are inside the programs.
 copy_licences() {
     install -m 0644 /usr/share/doc/libjs-dygraphs/copyright "$1/LICENSE.dygraphs"
     install -m 0644 "$sysroot/usr/share/doc/liblmdb0/copyright" "$1/LICENSE.lmdb"

@@ -57,7 +57,7 @@ package protocol PeerDelegate: AnyObject, Sendable {
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
-    /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `answer`.
+    /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `respond`.
     func respondToJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
     /// Answers a member of any cluster that describes itself. After UNIMPLEMENTED, the caller asks for the members.

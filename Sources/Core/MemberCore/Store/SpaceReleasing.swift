@@ -10,7 +10,7 @@ import MartletMVCC
 struct SpaceReleasing {
     /// The longest wait for removals before a pass begins without the rest of them.
     static let patience: UInt64 = 3_000_000_000
-    /// The pause between two looks at the removals.
+    /// The pause between two checks of the removals.
     static let pollMilliseconds = 5
     /// The longest rest between two slices.
     static let restMax: UInt64 = 100_000_000
@@ -28,7 +28,7 @@ struct SpaceReleasing {
     static let excessPeriod: UInt64 = 600_000_000_000
     /// The rest after a slice when nobody waits, in multiples of the slice's duration.
     static let relaxedRestFactor: UInt64 = 4
-    /// The pause between two looks at the file's sizes.
+    /// The pause between two checks of the file's sizes.
     static let checkPeriod: UInt64 = 1_000_000_000
 
     private enum Phase {
@@ -76,7 +76,7 @@ struct SpaceReleasing {
         startPass(isUrgent: true, now: now)
     }
 
-    /// Returns whether `look` wants the file's sizes.
+    /// Returns whether `inspect` wants the file's sizes.
     func isCheckDue(now: UInt64) -> Bool { isIdle && now >= nextCheck }
 
     /// Starts a pass automatically when enough of the file's pages are free.
