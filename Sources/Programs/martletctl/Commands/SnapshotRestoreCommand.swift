@@ -64,7 +64,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(
         name: .customLong("initial-advertise-peer-urls"),
         help:
-            "List of this member's peer URLs to advertise to the rest of the cluster; \(SnapshotRestore.defaultPeerURL) by default. --replace keeps the old ones."
+            "List of this member's peer URLs to advertise to the rest of the cluster; by default \(SnapshotRestore.defaultPeerURL), or with --replace the old URLs."
     )
     var initialAdvertisePeerURLs: String?
 
