@@ -11,7 +11,7 @@ import RemoteStore
 /// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
 package struct ClusterCheck {
     /// A cluster report and the client that fetched it.
-    private struct Sight {
+    private struct FetchedReport {
         var cluster: ClusterReport
         var client: EtcdClient
         var isEtcd = false
@@ -69,7 +69,7 @@ package struct ClusterCheck {
         return verdict
     }
 
-    private func judge(_ sight: Sight) async -> Verdict {
+    private func judge(_ sight: FetchedReport) async -> Verdict {
         let cluster = OwnCertificate(global)?.left(outOf: sight.cluster) ?? sight.cluster
         let addresses = await MemberURLCheck(cluster, global)
         let servers = await respondingServers(ofSilentMembersIn: cluster)
@@ -123,7 +123,7 @@ package struct ClusterCheck {
     }
 
     /// Applies the rules that need the store's keys.
-    private func checkKubernetes(_ sight: Sight, _ verdict: inout Verdict) async throws {
+    private func checkKubernetes(_ sight: FetchedReport, _ verdict: inout Verdict) async throws {
         // On a metrics URL the console refuses at once, while a read would wait for its timeout.
         if sight.isFromConsole {
             let _: KeyListing? = try await sight.client.consoleReport("keys?prefix=/registry/ranges/")
@@ -149,8 +149,8 @@ package struct ClusterCheck {
     /// The report of the member that reaches the most others; nil if no console answers.
     ///
     /// - Parameter repairs: gets a finding for each member that has no report, because it repairs its store.
-    private func askConsoles(_ clients: [EtcdClient], _ repairs: inout [Finding]) async -> Sight? {
-        var best: Sight?
+    private func askConsoles(_ clients: [EtcdClient], _ repairs: inout [Finding]) async -> FetchedReport? {
+        var best: FetchedReport?
         for client in clients {
             var report: ClusterReport?
             do { report = try await client.consoleReport("cluster") } catch {
@@ -158,7 +158,7 @@ package struct ClusterCheck {
             }
             guard let cluster = report else { continue }
             if cluster.responding > best?.cluster.responding ?? 0 {
-                best = Sight(cluster: cluster, client: client, isFromConsole: true)
+                best = FetchedReport(cluster: cluster, client: client, isFromConsole: true)
             }
             if cluster.responding > cluster.members.count / 2 { break }
         }
@@ -172,14 +172,15 @@ package struct ClusterCheck {
             command: "journalctl -u martlet -n 20")
     }
 
-    private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> Sight {
+    private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> FetchedReport {
         let asked = Date().timeIntervalSince1970
         let samples = try await sampler.sample().members
         let responded = Date().timeIntervalSince1970
         guard let status = samples.compactMap(\.status).first else {
             throw .failure("no member responds on its advertised client URL: \(samples.first?.error ?? "")")
         }
-        var sight = Sight(cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
+        var sight = FetchedReport(
+            cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
         sight.cluster.id = status.header.clusterID.hex()
         sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
         let leases = try? await sampler.seed.leaseLeases().leases.count

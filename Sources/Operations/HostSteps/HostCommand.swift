@@ -91,7 +91,7 @@ package struct HostCommand {
         try lock()
         var host = try await HostInspector.facts(directories: [request.location])
         try host.checkNotStoreOnly()
-        let backup = try BackupInspector.findings(request, on: host)
+        let backup = try BackupInspector.facts(request, on: host)
         try Self.addFacts(for: backup, to: &host)
         host.responding = HostNetwork.responding(host.otherMembers(besides: backup).map(\.peerURL))
         let plan: HostPlan
@@ -115,7 +115,7 @@ package struct HostCommand {
         let canRestore = geteuid() == 0 && hasSystemd
         if geteuid() == 0 { host = canRestore ? try await HostInspector.facts() : try HostInspector.files() }
         if request.location == nil { try host.checkNotStoreOnly() }
-        let backup = try BackupInspector.findings(request, on: host)
+        let backup = try BackupInspector.facts(request, on: host)
         for line in backup.summary + backup.outlook { line.print() }
         guard !backup.hasK3sData || backup.k3sToken != nil, !backup.secrets.isMissing else {
             throw CommandError.failure("the store can be restored, but k3s could not use it")

@@ -79,7 +79,7 @@ package struct BackupInspector {
         }
     }
 
-    package static func findings(_ request: RestoreRequest, on host: HostFacts) throws -> BackupFacts {
+    package static func facts(_ request: RestoreRequest, on host: HostFacts) throws -> BackupFacts {
         let files =
             [request.key].compactMap { $0 } + [.identity, .recovery, .inheritance].compactMap(host.recoveryFile)
         var backup = BackupFacts()

@@ -6,7 +6,7 @@ import MartletStateMachine
 extension BackupSimulation {
     var running: [SimulatedCluster] { clusters.filter(\.isRunning) }
 
-    func found(memberCount: Int) {
+    func bootstrapCluster(memberCount: Int) {
         let first = SimulatedLog.Record(term: Term(1), revision: 1, time: now)
         begin(
             history: random.next(), log: SimulatedLog(records: [first]), past: SimulatedPast(),

@@ -153,7 +153,7 @@ extension BackupSimulation {
             begin(
                 history: cluster.history, log: cluster.log.prefix(through: last), past: cluster.past,
                 rules: [member.rule])
-        case .stranger where hasRoom: found(memberCount: 1)
+        case .stranger where hasRoom: bootstrapCluster(memberCount: 1)
         case .switchOff where running.count > 1: switchOff(cluster)
         default: break
         }

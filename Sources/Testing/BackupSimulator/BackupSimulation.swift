@@ -120,7 +120,7 @@ package final class BackupSimulation {
     }
 
     private func run() -> BackupSimulationReport {
-        found(memberCount: [1, 1, 2, 3][random.next(in: 0..<4)])
+        bootstrapCluster(memberCount: [1, 1, 2, 3][random.next(in: 0..<4)])
         for _ in 0..<24 {
             pass(milliseconds: random.next(in: 1000..<60_000))
             if violation == nil { causeMishap() }

@@ -46,7 +46,7 @@ final class Opening {
 
     /// Writes the founders' initial state, the cluster ID and the members, in one commit. That commit completes the
     /// founding. The log comes first, because it records the member's identity. An interrupted founding has left it.
-    func found(_ cluster: Membership, _ random: inout PRNG) throws(StartError) {
+    func bootstrapCluster(_ cluster: Membership, _ random: inout PRNG) throws(StartError) {
         if log == nil { try createLog(for: cluster, after: Bootstrap.position, &random) } else { try syncNames() }
         try closeLog()
         store.setMeta(MetaKeys.cluster, Bytes(MetaKeys.bigEndian(cluster.clusterID)))

@@ -78,7 +78,7 @@ package final class MemberStart {
             if facts.previousRun != .none { facts.previousRun = .handled }
         case .found(let cluster):
             try orStop { try Origin.record(cluster.own?.peerURLs ?? [], in: options.logDirectory, fileSystem) }
-            try opened.found(cluster, &random)
+            try opened.bootstrapCluster(cluster, &random)
             recovery.isFirstStart = true
         case .join(let cluster, let recovers): try join(cluster, recovers: recovers, &random)
         case .replaceLog(let cluster, let reason):

@@ -20,13 +20,13 @@ final class ClientCertificates: MetricsSection {
         let address: String
     }
 
-    private struct Sight {
+    private struct LastUse {
         var end: Int64
         var connections = 0
         var seenAt: NIODeadline
     }
 
-    private let sights = Mutex<[Client: Sight]>([:])
+    private let sights = Mutex<[Client: LastUse]>([:])
 
     /// Adds the observation of certificates to the security of a listener.
     func observing(_ security: PipelineSecurity) -> PipelineSecurity {
@@ -39,7 +39,7 @@ final class ClientCertificates: MetricsSection {
 
     func opened(_ client: Client, end: Int64, now: NIODeadline = .now()) {
         sights.withLock { sights in
-            sights[client] = Sight(end: end, connections: (sights[client]?.connections ?? 0) + 1, seenAt: now)
+            sights[client] = LastUse(end: end, connections: (sights[client]?.connections ?? 0) + 1, seenAt: now)
             guard sights.count > Self.clientsMax else { return }
             Self.forget(&sights, now: now)
             if sights.count > Self.clientsMax, let last = sights.max(by: { $0.value.end < $1.value.end }) {
@@ -51,7 +51,7 @@ final class ClientCertificates: MetricsSection {
     func closed(_ client: Client, now: NIODeadline = .now()) {
         sights.withLock { sights in
             guard let sight = sights[client] else { return }
-            sights[client] = Sight(end: sight.end, connections: max(0, sight.connections - 1), seenAt: now)
+            sights[client] = LastUse(end: sight.end, connections: max(0, sight.connections - 1), seenAt: now)
         }
     }
 
@@ -65,7 +65,7 @@ final class ClientCertificates: MetricsSection {
         }.sorted { ($0.endTime, $0.name, $0.address) < ($1.endTime, $1.name, $1.address) }
     }
 
-    private static func forget(_ sights: inout [Client: Sight], now: NIODeadline) {
+    private static func forget(_ sights: inout [Client: LastUse], now: NIODeadline) {
         sights = sights.filter { $1.connections > 0 || now < $1.seenAt + memory }
     }
 
