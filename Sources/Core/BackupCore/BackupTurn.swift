@@ -1,11 +1,11 @@
 // BackupCore: the names of backups, and every decision about them. The server and the simulator run the same types.
 //
 // - `Files`: what the name of a file says, and how files form chains and histories.
-// - `Retention`: which files go, and which histories the operator has ended.
+// - `Retention`: which files expire, and which histories the operator has ended.
 // - `BackupTurn` and `Turn`: when a member takes a chain over, sends, audits, saves a snapshot and prunes.
 //
 // Owner: a `BackupTurn` is used by one thread at a time. Only `ChangeBacklog` is shared with the apply thread.
-// Invariants: a lane has at most one action under way, and a file is removed only by the verdict of `BackupSurvey`.
+// Invariants: a lane has at most one action under way, and a backup expires only if `BackupSurvey` says so.
 
 import MartletPrimitives
 
@@ -27,14 +27,14 @@ package struct BackupTurn: Sendable {
     var snapshots = SnapshotLane()
     var lag: LagMonitor
     var facts = LocationFacts()
-    /// What the present step has gathered besides its action.
+    /// The effects that the current step has collected so far.
     var effects = BackupEffects()
     /// The term in which this member makes the continuous backups.
     private(set) var leadingTerm: Term?
 
     /// - Parameters:
     ///   - peersNote: The side file that `BackupEffects.peersNote` has written.
-    ///   - lagNote: Likewise.
+    ///   - lagNote: The side file that `BackupEffects.lagNote` has written.
     package init(
         _ schedule: BackupSchedule, _ member: BackupMember, backlog: ChangeBacklog, peersNote: BackupNote,
         lagNote: BackupNote
@@ -52,12 +52,14 @@ package struct BackupTurn: Sendable {
         self.member = member
         effects = BackupEffects()
         if schedule.isContinuous { noteRole() }
+
         if case .responded(let responses) = event {
             let rules = peers.knownRules(member)
             peers.note(responses, member)
             // The files that are left to remove were chosen by the old settings.
             if peers.knownRules(member) != rules { snapshots.round.pruning?.queue = nil }
         }
+
         let action: BackupAction
         switch lane {
         case .changes:
@@ -67,9 +69,11 @@ package struct BackupTurn: Sendable {
             action = runSnapshots(after: event)
             snapshots.action = action
         }
+
         effects.peersNote = peers.takeChangedNote()
         if leadingTerm != nil || lag.abandonedSince != nil { lag.note(since: status.lagStart(backlog), member) }
         effects.lagNote = lag.takeChangedNote(member)
+
         return BackupStep(action: action, effects: effects, status: status)
     }
 
@@ -82,21 +86,24 @@ package struct BackupTurn: Sendable {
         status.intervalSeconds = isLeading || !schedule.isContinuous ? schedule.rule.intervalSeconds : 0
         status.changesMilliseconds = isLeading ? schedule.changesMilliseconds : 0
         status.lastSuccessSeconds = snapshots.lastSuccessSeconds
+
         let link = activeLink
         let times = isLeading ? [lag.lossSince, link?.unreadSince, link?.unseenSince] : [lag.abandonedSince]
         status.lossSince = times.compactMap { $0 }.min()
         status.countsBacklog = link != nil
         status.notedSince = lag.notedSince
+
         status.facts.isFull = snapshots.hasTriedRoom && refusals.contains(where: \.isFull)
         return status
     }
 
-    /// The writes that the location has refused, and has not taken since.
+    /// The current series of refused writes, for each lane that has one.
     var refusals: [RefusedWrites] { [activeLink?.refusal, snapshots.refusal].compactMap { $0 } }
 
     /// A new leader knows nothing of the location, so it lags until it has taken a chain over.
     private mutating func noteRole() {
         guard member.leadingTerm != leadingTerm else { return }
+
         leadingTerm = member.leadingTerm
         snapshots.refusal = nil
         guard leadingTerm != nil else { return }
@@ -110,11 +117,15 @@ package struct BackupTurn: Sendable {
         return judgeClearText()
     }
 
+    /// Returns why the member may not write unencrypted backups; nil if it may, or if it encrypts. Also updates `facts`
+    /// with the members that prevent it.
     mutating func judgeClearText() -> Obstacle? {
         if schedule.isEncrypted { return nil }
+
         let verdict = peers.verdictOnClearText(member)
         facts.withheldFor = verdict.encrypting.joined(separator: ", ")
         facts.unknownRecipients = verdict.unknown.joined(separator: ", ")
+
         if !verdict.encrypting.isEmpty {
             return .forbidden(
                 "this member does not write unencrypted backups, because it lacks the --backup-recipient of "
@@ -125,6 +136,7 @@ package struct BackupTurn: Sendable {
                 "this member does not write unencrypted backups, because member/backup-peers cannot be read, and "
                     + "\(facts.unknownRecipients) may have a --backup-recipient")
         }
+
         return verdict.isDecided ? nil : .notReady
     }
 
@@ -139,8 +151,9 @@ package struct BackupTurn: Sendable {
     }
 }
 
+/// A reason why a member may not write a backup now.
 enum Obstacle {
-    /// The member must wait a moment, which is no failure.
+    /// The member must wait a moment. This is not reported as a failure.
     case notReady
     case forbidden(String)
 }

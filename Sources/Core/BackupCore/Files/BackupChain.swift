@@ -30,6 +30,7 @@ package struct BackupChain: Sendable {
 
     private init(_ names: [BackupName]) {
         let names = names.sorted { ($0.first, $0.end.index, $0.text) < ($1.first, $1.end.index, $1.text) }
+
         id = names[0].chain
         history = names[0].history
         snapshots = names.filter { $0.kind == .snapshot }
@@ -38,10 +39,11 @@ package struct BackupChain: Sendable {
         end = names.map(\.end).max { ($0.index, $0.seconds) < ($1.index, $1.seconds) } ?? names[0].end
     }
 
-    /// Groups files: first the snapshots on their own, then the chains. The first are in the order of their times,
-    /// which is only for display, and the chains in that of their numbers.
+    /// Groups files into chains. Standalone snapshots come first, ordered by time, which matters only for display. The
+    /// chains follow, ordered by number.
     package static func group(_ names: [BackupName]) -> [BackupChain] {
         let singles = names.filter { $0.chain == nil }.sorted { ($0.end.seconds, $0.text) < ($1.end.seconds, $1.text) }
+
         var chains: [ChainID: [BackupName]] = [:]
         for name in names { if let id = name.chain { chains[id, default: []].append(name) } }
         return singles.map { BackupChain([$0]) } + chains.sorted { $0.key < $1.key }.map { BackupChain($0.value) }
@@ -55,6 +57,7 @@ package struct BackupChain: Sendable {
         guard let base = spans.filter({ $0.end.index == end }).flatMap(\.snapshots).max(by: BackupName.precedes) else {
             return []
         }
+
         return [base] + names.filter { $0.chain == base.chain && $0.kind == .changes && $0.end.index > base.end.index }
     }
 
@@ -70,10 +73,11 @@ package struct BackupChain: Sendable {
         guard let snapshot = snapshots.first, let file = incrementalFiles.first, file.end.index <= snapshot.end.index,
             file.end.seconds < snapshot.end.seconds - 2
         else { return nil }
+
         return "\(title) lacks the snapshot before \(file.text), so its changes before \(start) cannot be restored"
     }
 
-    /// The spans, as far as the names tell.
+    /// The restorable spans, judging by the file names alone.
     package var spans: [Span] {
         var spans: [Span] = []
         var rest = incrementalFiles[...]
@@ -83,6 +87,7 @@ package struct BackupChain: Sendable {
                 spans[last].end.seconds = max(spans[last].end.seconds, snapshot.end.seconds)
                 continue
             }
+
             var span = Span(start: snapshot.end, end: snapshot.end, snapshots: [snapshot])
             while let file = rest.first, file.first <= span.end.index.advanced(by: 1) {
                 rest.removeFirst()
@@ -90,9 +95,11 @@ package struct BackupChain: Sendable {
                 span.end = file.end
                 span.incrementalFileCount += 1
             }
+
             if !standsAlone(snapshot) { span.gap = rest.first.map { Self.missing(after: span.end, before: $0) } }
             spans.append(span)
         }
+
         return spans
     }
 

@@ -1,10 +1,10 @@
 /// A file in the listing of a location.
 package struct BackupFile: Equatable, Sendable {
-    /// Ends the name of a file in a directory until it is complete.
+    /// In a directory, a file has this suffix until it is complete.
     package static let partSuffix = ".part"
 
     package var name: BackupName
-    /// Nil if the location does not tell.
+    /// Nil if the location does not report sizes.
     package var sizeBytes: Int?
     /// True if the file is being written, or was left by an interrupted attempt.
     package var isPart = false

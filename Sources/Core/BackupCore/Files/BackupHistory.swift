@@ -1,8 +1,8 @@
 import MartletPrimitives
 
-/// The backups of one history: of a cluster from its founding or its restore on.
+/// The backups of one history. A history begins when a cluster is bootstrapped or restored.
 package struct BackupHistory: Sendable, CustomStringConvertible {
-    /// Changes that no incremental file has.
+    /// Changes that no incremental file contains.
     package struct Gap: Sendable, CustomStringConvertible {
         package let start: BackupMoment
         package var end: BackupMoment
@@ -18,7 +18,7 @@ package struct BackupHistory: Sendable, CustomStringConvertible {
 
     /// Nil for snapshots of earlier releases that cannot be read.
     package let id: UInt64?
-    /// At least one, in the order of `BackupChain.group`.
+    /// There is at least one chain. The order is that of `BackupChain.group`.
     package let chains: [BackupChain]
 
     package init(id: UInt64?, chains: [BackupChain]) {
@@ -45,6 +45,7 @@ package struct BackupHistory: Sendable, CustomStringConvertible {
         for span in chains.filter({ $0.id != nil }).flatMap(\.spans) {
             defer { reached = span.end }
             guard let reached, span.start.revision > reached.revision else { continue }
+
             if gaps.last?.end.revision == reached.revision {
                 gaps[gaps.count - 1].end = span.start
                 gaps[gaps.count - 1].snapshotCount += 1
@@ -52,6 +53,7 @@ package struct BackupHistory: Sendable, CustomStringConvertible {
                 gaps.append(Gap(start: reached, end: span.start))
             }
         }
+
         return gaps
     }
 }

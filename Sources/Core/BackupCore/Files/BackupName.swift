@@ -2,9 +2,9 @@ package import MartletPrimitives
 
 /// Identifies a chain: snapshots of one history, and the incremental files with all entries since the first of them.
 package struct ChainID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// Counts the chains of a backup location. Unlike a time, it is in order also after a wrong clock.
+    /// The sequence number of the chain at its backup location. Unlike a time, it is in order even if a clock is wrong.
     package let number: Int
-    /// Tells clusters apart, also those that were founded with the same flags or restored from the same backup.
+    /// Tells clusters apart, even if they were bootstrapped with the same flags or restored from the same backup.
     package let history: UInt64
 
     package init(number: Int, history: UInt64) {
@@ -12,7 +12,7 @@ package struct ChainID: Hashable, Comparable, Sendable, CustomStringConvertible 
         self.history = history
     }
 
-    /// - Parameter founding: See `MetaKeys.bootstrap`.
+    /// - Parameter bootstrap: See `MetaKeys.bootstrap`.
     package static func history(clusterID: UInt64, bootstrap: UInt64) -> UInt64 {
         Ancestor.history(clusterID: clusterID, bootstrap: bootstrap)
     }
@@ -73,7 +73,7 @@ package struct BackupName: Equatable, Sendable {
     package let first: LogIndex
     /// The state at the end of the file.
     package var end: BackupMoment
-    /// Nil if the name is of an earlier release, until the file was read.
+    /// Nil for a name from an earlier release, until the file has been read.
     package var history: UInt64?
 
     package var isEncrypted: Bool { text.hasSuffix(".age") }
@@ -102,6 +102,7 @@ package struct BackupName: Equatable, Sendable {
         text =
             "martlet-chain-\(chain)-\(indexes)-t\(end.entry.term)-r\(end.revision)-\(UTCTime.stamp(end.seconds))"
             + ".\(kind.rawValue)" + (isEncrypted ? ".age" : "")
+
         (self.kind, self.chain, member, self.first, self.end) = (kind, chain, nil, first, end)
         history = chain.history
     }
@@ -145,14 +146,17 @@ package struct BackupName: Equatable, Sendable {
         let words = Array(words.dropFirst(member == nil ? 0 : 2))
         guard let stamp = words.first, let seconds = UTCTime.parse(stamp: stamp) else { return nil }
         let isEncrypted = text.hasSuffix(".age")
+
         if words.count == 1 {
             return member.map { BackupName(member: $0, seconds: seconds, isEncrypted: isEncrypted) }
                 ?? BackupName(single: text, member: nil, history: nil, end: BackupMoment(seconds: seconds))
         }
+
         guard words.count == 5, let history = UInt64(words[1].dropFirst(), radix: 16),
             let index = Int64(words[2].dropFirst()), let term = UInt64(words[3].dropFirst()),
             let revision = Int64(words[4].dropFirst())
         else { return nil }
+
         let entry = EntryID(term: Term(term), index: LogIndex(UInt64(index)))
         let end = BackupMoment(entry: entry, revision: revision, seconds: seconds)
         return member.map { BackupName(member: $0, history: history, end: end, isEncrypted: isEncrypted) }
@@ -165,14 +169,17 @@ package struct BackupName: Equatable, Sendable {
         guard let dot = plain.lastIndex(of: "."), let kind = Kind(rawValue: String(plain[dot...].dropFirst())) else {
             return nil
         }
+
         let words = plain[..<dot].split(separator: "-")
         guard words.count == 9 else { return kind == .snapshot ? parse(single: text, words) : nil }
         guard let seconds = UTCTime.parse(stamp: words[8]) else { return nil }
-        // The signed types leave room to count on.
+
+        // Parsing into signed or narrower types leaves room to increment the numbers without overflow.
         guard let number = Int32(words[2]), let history = UInt64(words[3], radix: 16),
             let first = Int64(words[4]), let last = Int64(words[5]), 0 < first, first <= last,
             let term = UInt64(words[6].dropFirst()), let revision = Int64(words[7].dropFirst())
         else { return nil }
+
         let entry = EntryID(term: Term(term), index: LogIndex(UInt64(last)))
         return BackupName(
             kind, of: ChainID(number: Int(number), history: history), first: LogIndex(UInt64(first)),

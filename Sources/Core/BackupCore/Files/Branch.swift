@@ -6,7 +6,7 @@ package import MartletStateMachine
 /// A history forks when a member starts from a clone or an old copy of a disk. Both branches then use the same indexes,
 /// but not the same terms, because each start raises the term by a random number.
 package struct Branch: Equatable, Sendable {
-    /// An entry that no applied one comes after.
+    /// The end of the branch. No applied entry comes after it.
     package let entry: EntryID
     package let terms: TermHistory
 
@@ -19,7 +19,7 @@ package struct Branch: Equatable, Sendable {
     /// True if the file ends with an entry of this branch. Where the store has forgotten the terms, their order decides.
     package func contains(_ name: BackupName) -> Bool { name.precedes(entry) && !contradicts(name) }
 
-    /// True if the entry is one of this branch. In doubt it is not.
+    /// True if the entry is known to belong to this branch. An entry whose term is forgotten does not count.
     package func has(_ other: EntryID) -> Bool {
         other == entry || other.index <= entry.index && terms.term(at: other.index) == other.term
     }

@@ -2,7 +2,7 @@ package import MartletPrimitives
 
 /// Committed entries that a member applied together, and the state that they led to.
 package struct ChangeBatch: Equatable, Sendable {
-    /// Consecutive, and at least one.
+    /// The entries are consecutive, and there is at least one.
     package var entries: [Entry]
     package let seconds: Int
     package let revision: Int64

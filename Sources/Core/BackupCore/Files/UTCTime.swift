@@ -10,6 +10,7 @@ package enum UTCTime {
     package static func text(_ seconds: Int) -> String {
         var (seconds, parts) = (seconds, tm())
         gmtime_r(&seconds, &parts)
+
         var text = [UInt8](repeating: 0, count: 64)
         let count = strftime(&text, text.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
         return String(decoding: text[..<count], as: UTF8.self)
@@ -31,8 +32,10 @@ package enum UTCTime {
         guard let seconds = wholeSeconds(local.filter { $0 != "-" && $0 != ":" }[...]),
             Self.text(seconds).dropLast() == local
         else { return nil }
+
         let zone = withoutFraction(text.dropFirst(19))
         if zone == "Z" { return seconds }
+
         let numbers = zone.dropFirst().split(separator: ":").compactMap { $0.count == 2 ? UInt8($0) : nil }
         guard zone.count == 6, zone.first == "+" || zone.first == "-", numbers.count == 2, numbers[0] < 24,
             numbers[1] < 60
@@ -47,6 +50,7 @@ package enum UTCTime {
         guard let span = GoDuration(String(text.dropLast(3)).filter { $0 != " " }), span.nanoseconds >= 0 else {
             return nil
         }
+
         return now - Int(span.seconds)
     }
 
@@ -57,9 +61,12 @@ package enum UTCTime {
     /// Parses `20260131T120000`.
     private static func wholeSeconds(_ text: Substring) -> Int? {
         guard let date = Int32(text.prefix(8)), let clock = Int32(text.dropFirst(9).prefix(6)) else { return nil }
+
         var parts = tm()
         (parts.tm_year, parts.tm_mon, parts.tm_mday) = (date / 10000 - 1900, date / 100 % 100 - 1, date % 100)
         (parts.tm_hour, parts.tm_min, parts.tm_sec) = (clock / 10000, clock / 100 % 100, clock % 100)
+
+        // `timegm` normalises impossible dates, such as 31 February. Formatting the result again detects them.
         let seconds = timegm(&parts)
         return stamp(seconds).dropLast() == text ? seconds : nil
     }

@@ -30,9 +30,9 @@ package struct Ancestor: Equatable, Sendable {
         Bytes(list.prefix(countMax).flatMap { MetaKeys.bigEndian($0.history) + MetaKeys.bigEndian($0.index.rawValue) })
     }
 
-    /// Names a history. The cluster's ID alone does not, because it comes from flags.
+    /// Returns the ID of a history. The cluster ID alone is not unique, because it is derived from flags.
     ///
-    /// - Parameter founding: See `MetaKeys.bootstrap`; 0 for a cluster that version 0.1 or 0.2 founded.
+    /// - Parameter bootstrap: See `MetaKeys.bootstrap`; 0 for a cluster that version 0.1 or 0.2 bootstrapped.
     package static func history(clusterID: UInt64, bootstrap: UInt64) -> UInt64 { clusterID ^ bootstrap }
 
     /// Decodes the value of `metaKey`.
@@ -52,9 +52,11 @@ package struct Ancestor: Equatable, Sendable {
         let bootstrap = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian)
         // An image of etcd has no history, and neither has one from before its cluster's first request.
         guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian), bootstrap != 0 else { return }
+
         let own = Ancestor(history: history(clusterID: clusterID, bootstrap: bootstrap ?? 0), index: index)
         let all = encode([own] + list(value(metaKey)))
         let terms = value(MetaKeys.terms)
+
         meta.removeAll { $0.key == metaKey || $0.key == termsKey }
         if let terms { meta.append(MetaChange(key: termsKey, value: terms)) }
         meta.append(MetaChange(key: metaKey, value: all))

@@ -6,7 +6,7 @@ package struct BackupLineage: Equatable, Sendable {
     /// Nil before the cluster's first request, and for the data of etcd.
     package var history: UInt64?
     package var branch: Branch
-    /// The nearest first.
+    /// The histories from which this one was restored, the nearest first.
     package var ancestors: [Ancestor] = []
     package var ended: [EndedHistory] = []
 
@@ -24,18 +24,20 @@ package struct BackupLineage: Equatable, Sendable {
         let terms = value(MetaKeys.terms).flatMap(TermHistory.init) ?? TermHistory()
         self.init(history: nil, branch: Branch(entry: entry, terms: terms))
         ancestors = Ancestor.list(value(Ancestor.metaKey))
+
         guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian) else { return }
         ended = EndedHistory.list(value(EndedHistory.metaKey), clusterID: clusterID)
+
         let bootstrap = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian)
         if bootstrap != 0 { history = Ancestor.history(clusterID: clusterID, bootstrap: bootstrap ?? 0) }
     }
 }
 
-/// The operator's word, at a restore, about the histories that end. Nothing else ends a history.
+/// The operator's decision, at a restore, about which histories end. Nothing else ends a history.
 package struct HistoryEnding: Sendable {
-    /// The data that `--replace` sets aside.
+    /// The lineage of the data that `--replace` moves aside.
     package var replaced: BackupLineage?
-    /// The last entry in their log.
+    /// The last entry in the log of the replaced data.
     package var replacedLogEnd = LogIndex.zero
     /// True if the history of the restored backup ends too, although no store of it is replaced.
     package var endsRestored = false
@@ -51,19 +53,22 @@ package struct HistoryEnding: Sendable {
         func add(_ more: [EndedHistory]) {
             for one in more where !list.contains(where: { $0.history == one.history }) { list.append(one) }
         }
+
         func ending(_ lineage: BackupLineage, logEnd: LogIndex) -> [EndedHistory] {
             guard let history = lineage.history else { return [] }
             let end = max(lineage.branch.entry.index, logEnd, locationEnds[history] ?? .zero)
             return [EndedHistory(history: history, branch: lineage.branch, end: end)]
         }
+
         if let replaced { add(ending(replaced, logEnd: replacedLogEnd) + replaced.ended) }
         if endsRestored { add(ending(image, logEnd: .zero)) }
-        // A rehearsal inherits nothing: the cluster that lives on still counts those backups as its own.
+        // A test restore inherits nothing, because the original cluster still counts those backups as its own.
         if endsRestored || list.contains(where: { $0.history == image.history }) { add(image.ended) }
+
         return list.prefix(EndedHistory.countMax).map { Self.noting(image, in: $0) }
     }
 
-    /// Notes how much of an ended history the image has.
+    /// Records in `taken` how much of an ended history the image contains.
     private static func noting(_ image: BackupLineage, in ended: EndedHistory) -> EndedHistory {
         var ended = ended
         guard ended.history == image.history else {
@@ -71,6 +76,7 @@ package struct HistoryEnding: Sendable {
             ended.taken = known?.taken ?? .zero
             return ended
         }
+
         if image.branch.has(ended.branch.entry) {
             ended.branch = image.branch
             ended.end = max(ended.end, image.branch.entry.index)

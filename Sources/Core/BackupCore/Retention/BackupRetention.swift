@@ -1,6 +1,7 @@
 package import MartletPrimitives
 
-/// Decides which files go. It lets go only of what provably precedes the state of its owner.
+/// Decides which backup files expire. The *owner* is the writer that applies the retention. Only files that provably
+/// precede the owner's state can expire.
 package struct BackupRetention {
     /// A restore raises the revision by this much unless it is told otherwise.
     package static let revisionBump: Int64 = 1_000_000_000
@@ -13,10 +14,10 @@ package struct BackupRetention {
         case timer
     }
 
-    /// The numbers of snapshots that stay.
+    /// The numbers of snapshots to keep.
     package struct Counts: Equatable, Sendable {
         package var newest = 24
-        /// The first snapshot stays for this many days, and likewise for weeks.
+        /// The number of days whose first snapshot is kept. `weekly` is the same for weeks.
         package var daily = 0
         package var weekly = 0
 
@@ -31,14 +32,14 @@ package struct BackupRetention {
     private let history: UInt64
     private let branch: Branch
     private let counts: Counts
-    /// The histories that the operator has ended for the owner's, the nearest first.
+    /// The histories that the operator has ended in favour of the owner's history, the nearest first.
     package var ended: [EndedHistory] = []
     /// The names of files that are cut short or were never read back. Such a snapshot supersedes no other.
     package var doubted: Set<String> = []
-    /// The members that add no snapshots of their own any more. Theirs go when they precede the newest that are kept.
+    /// The members that no longer write snapshots. Their snapshots expire once they precede the newest that are kept.
     package var abandoned: [MemberID] = []
-    /// The chain that the owner adds to, once that has a snapshot. The files of its newest state stay, whatever the counts.
-    /// Without one, those of the chain that reaches furthest do.
+    /// The chain that the owner adds to, once it has a snapshot. The files that restore its newest state are kept,
+    /// whatever the counts. If this is nil, that applies to the chain that reaches furthest.
     package var live: ChainID?
     /// Snapshots that follow each other faster than this count as one. Each crash can add a snapshot, and a series of
     /// crashes must not displace those from before it.
@@ -58,37 +59,45 @@ package struct BackupRetention {
     ///
     /// - Parameters:
     ///   - names: The files at the location.
-    ///   - newest: The snapshot that was just verified. It stays, also if others have the same entry.
+    ///   - newest: The snapshot that was just verified. It is kept even if others end at the same entry.
     package func expired(among names: [BackupName], newest: BackupName? = nil) -> [BackupName] {
         let names = names.filter { $0.isOfTimer == (maker == .timer) }
         let estates = ended.filter { $0.history != history }.reversed().map { $0.estate(among: names, doubted) }
         let preceding = precedingState(names)
+
         // A snapshot that could be read back only late may have successors by now, and then counts like any other.
         let isOvertaken = preceding.contains { $0.kind == .snapshot && $0.end.index > newest?.end.index ?? .zero }
         let newest = isOvertaken ? nil : newest
         let past = preceding.filter { $0 != newest }
+
         let snapshots = (estates.map(\.files) + [past]).flatMap { files in
             files.filter { $0.kind == .snapshot }.sorted(by: BackupName.precedes)
         }
         var line = snapshots.filter { !doubted.contains($0.text) && ($0.history != history || isOwn($0)) }
         if let newest { line.append(newest) }
+
         guard let start = startOfNewest(line) else { return [] }
         let oldest = line[start]
+
         let histories = estates.map(\.history) + [history]
         func rank(_ name: BackupName) -> Int { histories.firstIndex { $0 == name.history } ?? histories.count }
         func isSuperseded(_ name: BackupName) -> Bool {
             (rank(name), name.end.index) <= (rank(oldest), oldest.end.index)
         }
 
+        // Of the superseded snapshots, the daily and weekly counts keep the first of each period.
         let youngest = Set(line[start...].map(\.text))
         let older = snapshots.filter { !youngest.contains($0.text) && isSuperseded($0) && mayRemove($0) }
         let thinned = older.filter { !doubted.contains($0.text) } + line[start...]
         let firsts =
             Self.firstOfEach(thinned, periodDays: 1, count: counts.daily)
             + Self.firstOfEach(thinned, periodDays: 7, count: counts.weekly)
+
+        // The files that restore the newest state never expire.
         let chained = preceding.filter { live == nil ? $0.chain != nil : $0.chain == live }
         let needed = BackupChain.newestState(among: chained.filter { !doubted.contains($0.text) })
         let kept = Set((firsts + needed + estates.flatMap(\.leftOut)).map(\.text))
+
         let incrementalFiles = (estates.flatMap(\.files) + past).filter {
             $0.kind == .changes && isSuperseded($0) && mayRemove($0)
         }
@@ -109,14 +118,15 @@ package struct BackupRetention {
         }
     }
 
-    /// The files of the owner's history, without those that are ahead of it or of another branch. Such a file of a chain
-    /// needs the earlier ones too.
+    /// The files of the owner's history, except those that are ahead of the owner or belong to another branch. The
+    /// earlier files of their chains are left out too, because a restore of such a file needs them.
     private func precedingState(_ names: [BackupName]) -> [BackupName] {
         let own = names.filter { $0.history == history }
         var parting: [ChainID: LogIndex] = [:]
         for name in own where !branch.contains(name) {
             if let chain = name.chain { parting[chain] = min(parting[chain] ?? name.end.index, name.end.index) }
         }
+
         return own.filter { name in
             branch.contains(name) && name.end.index >= name.chain.flatMap { parting[$0] } ?? .zero
         }
@@ -132,6 +142,7 @@ package struct BackupRetention {
             count += 1
             if count >= counts.newest { return position }
         }
+
         return nil
     }
 
@@ -144,6 +155,7 @@ package struct BackupRetention {
             let period = (name.end.seconds / 86_400 + 3) / periodDays
             if first.updateValue(name, forKey: period) == nil { periods.append(period) }
         }
+
         return periods.prefix(count).compactMap { first[$0] }
     }
 }

@@ -12,14 +12,14 @@ package struct RetentionRule: Equatable, Sendable {
     }
 }
 
-/// Judges the files at a location for one writer: which go, and which belong to somebody else. The server and the
-/// package's timer both use it.
+/// Classifies the files at a location for one writer: which have expired, and which belong to other histories. The
+/// server and the package's timer both use it.
 package struct BackupSurvey {
     /// The backups of a history that stay until a person removes them.
     package struct Other: Sendable {
         package let history: BackupHistory
         package let sizeBytes: Int
-        /// True if the operator has ended the history, and it has gone on writing all the same.
+        /// True if the operator has ended the history, but it has written more backups since.
         package let livesOn: Bool
     }
 
@@ -63,6 +63,7 @@ package struct BackupSurvey {
             retention.intervalSeconds = isShortOfSpace ? 0 : rule.intervalSeconds
             return retention.expired(among: names, newest: newest)
         }
+
         let lists = others?.filter { $0 != own }.map { Set(expired($0).map(\.text)) }
         return expired(own).filter { name in
             if name.history == history, name.member.map(BackupRetention.Maker.member) == maker { return true }
@@ -78,6 +79,7 @@ package struct BackupSurvey {
             if let estate = ended?.estate(among: names, doubted), estate.files.count > estate.leftOut.count {
                 return nil
             }
+
             return Other(
                 history: other, sizeBytes: own.reduce(0) { $0 + ($1.sizeBytes ?? 0) },
                 livesOn: ended?.livesOn(among: names) ?? false)

@@ -7,7 +7,8 @@ package struct EndedHistory: Equatable, Sendable {
     struct InheritedFiles {
         let history: UInt64
         var files: [BackupName] = []
-        /// Those of `files` that have its newest state, if the restore has left that out. They never expire.
+        /// The subset of `files` that restores the history's newest state, if the restore stopped before that state.
+        /// These files never expire.
         var leftOut: [BackupName] = []
     }
 
@@ -34,10 +35,14 @@ package struct EndedHistory: Equatable, Sendable {
     func estate(among all: [BackupName], _ doubted: Set<String>) -> InheritedFiles {
         var estate = InheritedFiles(history: history)
         if livesOn(among: all) { return estate }
+
         let names = all.filter { $0.history == history }
         let forked = Set(names.filter { branch.contradicts($0) }.compactMap(\.chain))
         estate.files = names.filter { name in name.chain.map { !forked.contains($0) } ?? !branch.contradicts(name) }
+
         guard estate.files.contains(where: { $0.end.index > taken }) else { return estate }
+
+        // The restore stopped before the history's end, so these backups may be the only copy of its last changes.
         let sound = estate.files.filter { !doubted.contains($0.text) }
         let last = sound.filter { $0.kind == .snapshot }.max(by: BackupName.precedes)
         let newest = Set(BackupChain.newestState(among: sound).map(\.text))
@@ -71,7 +76,7 @@ extension EndedHistory {
         return Bytes(bytes)
     }
 
-    /// A value of another cluster, or one that cannot be understood, ends no history.
+    /// Decodes the value of `metaKey`. The list is empty if the value is malformed or belongs to another cluster.
     package static func list(_ value: Bytes?, clusterID: UInt64) -> [EndedHistory] {
         var rest = (value?.array ?? [])[...]
         func number() -> UInt64? {
@@ -79,6 +84,7 @@ extension EndedHistory {
             defer { rest = rest.dropFirst(8) }
             return rest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
+
         guard number() == clusterID else { return [] }
         var list: [EndedHistory] = []
         while !rest.isEmpty {
@@ -86,6 +92,7 @@ extension EndedHistory {
                 let taken = number(), let count = number(), count <= rest.count,
                 let terms = TermHistory(Bytes(Array(rest.prefix(Int(count)))))
             else { return [] }
+
             rest = rest.dropFirst(Int(count))
             let branch = Branch(entry: EntryID(term: Term(term), index: LogIndex(index)), terms: terms)
             list.append(EndedHistory(history: history, branch: branch, end: LogIndex(end), taken: LogIndex(taken)))

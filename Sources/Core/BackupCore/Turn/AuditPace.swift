@@ -1,4 +1,4 @@
-/// Says how often a location is looked at, so that the mean cost of an interval does not grow with the number of files.
+/// Decides how often a location is checked, so that the mean cost per interval does not grow with the number of files.
 ///
 /// A *probe* looks for the last two files of the chain, and so finds a location that was emptied or swapped. An *audit*
 /// lists all files that the newest state needs. Each interval earns a number of names that a listing may return.
@@ -22,7 +22,8 @@ package struct AuditPace: Sendable {
         pause(intervals: max(isBucket ? 30 : 1, names / namesPerInterval))
     }
 
-    /// The time for which a listing of the whole location serves, together with listings of the chain's newest files.
+    /// The time for which a listing of the whole location is reused. Meanwhile only the chain's newest files are
+    /// listed.
     package func inventoryMilliseconds(names: Int) -> Int {
         isBucket ? names / namesPerInterval * intervalMilliseconds : 0
     }

@@ -8,7 +8,7 @@ package import MartletPrimitives
 package struct BackupAnnouncement: Equatable, Sendable {
     package var isContinuous: Bool
     package var hasRecipient: Bool
-    /// Nil if the member makes no backups, or does not tell.
+    /// Nil if the member makes no backups, or if its release does not announce the rule.
     package var rule: RetentionRule?
     /// The lag if it is unusually long, and else 0. The next leader goes on counting from it.
     package var lagSeconds = 0
@@ -26,6 +26,7 @@ package struct BackupAnnouncement: Equatable, Sendable {
         guard bytes.count >= 2 else { return nil }
         isContinuous = bytes[0] != 0
         hasRecipient = bytes[1] != 0
+
         guard bytes.count >= 22 else { return }
         let numbers = stride(from: 2, to: 22, by: 4).map { start in
             bytes[start..<start + 4].reduce(0) { $0 << 8 | Int($1) }

@@ -35,12 +35,12 @@ package struct BackupMember: Sendable {
 
     package let id: MemberID
     package var lineage: BackupLineage
-    /// The monotonic clock.
+    /// The time on the monotonic clock.
     package var milliseconds: Int
-    /// The calendar.
+    /// The calendar time, in seconds since 1970.
     package var seconds: Int
     package var revision: Int64 = 1
-    /// True if this process began with a store that had no past.
+    /// True if this process started with a new, empty store.
     package var beganEmpty = false
     package var leader = MemberID.none
     /// The term, if this member leads and has applied all entries of earlier leaders.
@@ -58,12 +58,14 @@ package struct BackupMember: Sendable {
         self.seconds = seconds
     }
 
-    /// The monotonic time of a calendar time, and the present if the calendar cannot be believed.
+    /// Converts a calendar time to the monotonic clock. A time in the future or from an unset clock becomes the
+    /// present.
     func milliseconds(at past: Int) -> Int {
         past < UTCTime.setClockMin ? milliseconds : milliseconds - max(0, seconds - past) * 1000
     }
 }
 
+/// One of the two sequences of actions that a `BackupTurn` runs side by side.
 package enum BackupLane: CaseIterable, Sendable {
     case changes, snapshots
 
@@ -84,7 +86,7 @@ package enum BackupAction: Sendable {
     case wait(milliseconds: Int)
     /// The member stops, and this lane is done.
     case end
-    /// The result is `responded`.
+    /// Asks other members for their backup settings. The result is `responded`.
     case ask([MemberID])
     /// The result is `listed`.
     case list(ListingScope)
@@ -104,6 +106,7 @@ package enum BackupAction: Sendable {
     case remove(String)
 }
 
+/// The result of a `BackupAction`.
 package enum BackupEvent: Sendable {
     case woke
     case responded([PeerAnnouncement])
@@ -118,7 +121,7 @@ package enum BackupEvent: Sendable {
 
 package struct PeerAnnouncement: Sendable {
     package let id: MemberID
-    /// Nil for a member of a release that does not know the question.
+    /// Nil if the member's release does not support the request.
     package let announcement: BackupAnnouncement?
 
     package init(id: MemberID, announcement: BackupAnnouncement?) {
@@ -131,14 +134,14 @@ package struct BackupFailure: Sendable {
     package enum Kind: Sendable {
         /// The location has said that it has no room.
         case full
-        /// The location has other bytes than those that were sent.
+        /// The stored bytes differ from those that were sent.
         case mismatch
         case other
     }
 
     package let kind: Kind
     package let text: String
-    /// Set if a write has sent all its bytes. The location may then have the file, and only its answer be lost.
+    /// Set if a write has sent all its bytes. The location may then have the file, with only its response lost.
     package var receipt: BackupReceipt?
 
     package init(_ kind: Kind, _ text: String, receipt: BackupReceipt? = nil) {

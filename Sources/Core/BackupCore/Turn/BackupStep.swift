@@ -3,7 +3,7 @@ package import MartletPrimitives
 /// The result of one step of a `BackupTurn`.
 package struct BackupStep: Sendable {
     package let action: BackupAction
-    /// Carry these out in the order of the steps.
+    /// The caller must apply the effects in the order of the steps.
     package let effects: BackupEffects
     package let status: BackupStatus
 }
@@ -17,7 +17,7 @@ package struct BackupEffects: Sendable {
     package var lagNote: BackupNote?
 }
 
-/// Something for the log and the counters.
+/// An event that the server logs or counts.
 package enum BackupNotice: Sendable {
     case saved(BackupReceipt, milliseconds: Int)
     case snapshotFailed(String)
@@ -42,15 +42,15 @@ package struct LocationFacts: Sendable {
     package var mayHaveLostData = false
     /// Describes the files of other branches of the member's history; empty if there are none.
     package var otherBranch = ""
-    /// True if the location has no room, although nothing is left that the settings let go.
+    /// True if the location is full, and the retention settings allow no further removal.
     package var isFull = false
-    /// The members with a recipient, because of which this one writes nothing.
+    /// The names of the members that have a recipient. This member has none, and therefore writes no backups.
     package var withheldFor = ""
-    /// Likewise, the members that may have one.
+    /// The names of the members that may have a recipient, which has the same consequence.
     package var unknownRecipients = ""
 }
 
-/// What a member publishes. It stays true while a lane hangs, because it has times and no ages.
+/// The status that a member publishes. It stays correct while a lane hangs, because it contains times and not ages.
 package struct BackupStatus: Sendable {
     package var facts = LocationFacts()
     /// 0 unless this member makes the snapshots.
@@ -61,7 +61,7 @@ package struct BackupStatus: Sendable {
     package var lastSuccessSeconds = 0
     /// The time of the oldest change that a restore may lack, apart from the backlog.
     var lossSince: Int?
-    /// True if the backlog has only unsent entries. That of a follower also has sent ones.
+    /// True if the backlog contains only unsent entries. A follower's backlog also contains sent ones.
     var countsBacklog = false
     /// See `LagMonitor.notedSince`.
     var notedSince: Int?

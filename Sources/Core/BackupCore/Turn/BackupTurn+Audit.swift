@@ -6,7 +6,7 @@ struct AuditState: Sendable {
     private(set) var start = LogIndex.zero
     /// The number of names that an audit lists.
     private(set) var nameCount = 0
-    /// The names at the whole location. A directory's listing passes them all.
+    /// The number of names at the whole location. Any listing of a directory has to read them all.
     var otherNames: Int
     /// The chain's last file.
     private(set) var newest: BackupName?
@@ -37,10 +37,11 @@ struct AuditState: Sendable {
         anchor = newest
     }
 
-    /// Returns whether the files restore all that was sent.
+    /// Returns whether the files restore all that was sent. If so, records which of them the next checks need.
     mutating func pass(_ names: [BackupName], of chain: ChainID, sent: LogIndex) -> Bool {
         let own = names.filter { $0.chain == chain }
         guard case .sound(let from) = ChainAudit(own, sent: sent) else { return false }
+
         let needed = own.filter { $0.first >= from }
         start = from
         nameCount = needed.count
@@ -55,6 +56,7 @@ extension BackupTurn {
     mutating func beginCheck() -> BackupAction? {
         guard let link = activeLink else { return nil }
         if link.audit.isDue { return beginAudit(link) }
+
         let pace = AuditPace(schedule)
         // A review lists the whole location, and so counts its names anew each time.
         let names =
@@ -66,10 +68,12 @@ extension BackupTurn {
             changes.listing = .review
             return .list(.all)
         }
+
         guard link.hasSnapshot else { return nil }
         let pause = pace.probeMilliseconds(hasChanges: link.sent < changes.roundEnd)
         guard member.milliseconds - link.audit.probedMilliseconds >= pause else { return nil }
         guard let from = link.audit.probed.map(\.first).min() else { return beginAudit(link) }
+
         changes.listing = .probe
         // One request to a bucket shows both files, and those of a clone too.
         return .list(schedule.isBucket ? .chain(link.chain, from: from) : .files(link.audit.probed))
@@ -89,6 +93,7 @@ extension BackupTurn {
             if case .failed(let failure) = event { reportFailure(failure.text) }
             return nil
         }
+
         if case .review = changes.listing {
             ledger.learn(files, member)
             if !link.hasSnapshot, let since = lossStart(among: files.filter(ledger.isSound).map(\.name)) {
@@ -99,20 +104,22 @@ extension BackupTurn {
             changes.link?.unseenSince = nil
             return nil
         }
+
         let present = files.filter { !$0.isPart && $0.name.chain == link.chain }
         if let other = forked(among: present.map(\.name)).max(by: BackupName.precedes) {
             giveUp("a clone of this cluster writes to the same chain")
-            // Both may leave at the same moment, and must not meet again in the next chain.
+            // Both clusters may leave the chain at the same moment. One skips a number, so that they do not meet again.
             if link.term > other.end.entry.term {
                 changes.broken = ChainID(number: link.chain.number + 1, history: link.chain.history)
             }
             return nil
         }
+
         ledger.learn(present, member)
         // A file that is ahead of this member may be a clone's, which does not restore this member's state.
         let sound = present.filter(ledger.isSound).map(\.name).filter(member.lineage.branch.contains)
         if case .probe = changes.listing {
-            // Retention may have removed such a file, so only an audit can tell.
+            // Retention may have removed a probed file, so only an audit can tell whether a backup is lost.
             guard link.audit.probed.allSatisfy(sound.contains) else { return beginAudit(link) }
         } else if link.audit.pass(sound, of: link.chain, sent: link.sent) {
             link.audit.auditedMilliseconds = member.milliseconds
@@ -123,6 +130,7 @@ extension BackupTurn {
             giveUp("the backup location has lost backups", since: link.audit.auditedMilliseconds)
             return nil
         }
+
         link.audit.noteProbed(at: member.milliseconds)
         link.unseenSince = nil
         changes.link = link

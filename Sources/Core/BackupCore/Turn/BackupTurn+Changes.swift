@@ -1,6 +1,6 @@
 import MartletPrimitives
 
-/// A leader's work on a chain.
+/// A leader's progress on the chain that it adds to.
 struct ChainLink: Sendable {
     let chain: ChainID
     /// The term in which this member took the chain over.
@@ -9,7 +9,7 @@ struct ChainLink: Sendable {
     var sent: LogIndex
     /// True once the chain is known to have a snapshot that its incremental files continue.
     var hasSnapshot: Bool
-    /// An incremental file that the location may have or lack. It is repeated under its name.
+    /// The batches of an incremental file whose write is not confirmed. A retry sends them under the same name.
     var pending: [ChangeBatch]?
     var refusal: RefusedWrites?
     /// The incremental files that were written and could not be read back yet. They are not sent again.
@@ -52,7 +52,9 @@ extension BackupTurn {
             changes.roundEnd = backlog.last.index
             if leadingTerm == nil || !schedule.isEncrypted, let others = peers.question(member) { return .ask(others) }
             return beginRound()
+
         case (.ask, _): return beginRound()
+
         case (.list, _):
             guard case .takeover(let term) = changes.listing else { return finishCheck(event) ?? sendNext() }
             if case .failed(let failure) = event { return failRound(failure.text) }
@@ -60,6 +62,7 @@ extension BackupTurn {
             guard case .listed(let files) = event, term == leadingTerm else { return endRound() }
             takeOver(among: files, term: term)
             return sendNext()
+
         case (.send, .written(let receipt)):
             // The location takes writes again, so a snapshot that it has refused need not wait for its next attempt.
             effects.wakesOtherLane = changes.link?.refusal != nil
@@ -68,14 +71,17 @@ extension BackupTurn {
             ledger.note(receipt, member)
             guard changes.link?.unread.isEmpty == false else { return .verify(receipt) }
             return noteSent(receipt, isRead: false)
+
         case (.send, .failed(let failure)):
             let refusal = (changes.link?.refusal ?? RefusedWrites()).repeated(by: failure)
             changes.link?.refusal = refusal
-            // From then on the other lane repeats its attempts by itself.
+            // The snapshot lane makes room. After the second refusal it repeats its attempts without a wake-up.
             effects.wakesOtherLane = refusal.count <= 2
             return failRound(failure.text)
+
         case (.verify(let receipt), _):
             return changes.link?.pending == nil ? finishReadBack(event) : finishVerifying(receipt, event)
+
         default: invariantFailed("a backup's result does not fit its action")
         }
     }
@@ -90,47 +96,56 @@ extension BackupTurn {
     private mutating func sendNext() -> BackupAction {
         guard let link = changes.link, link.sent < changes.roundEnd else { return finishSending() }
         if let obstacle = obstacle() { return wait(for: obstacle) }
+
         guard let batches = link.pending ?? backlog.nextBatches(after: link.sent, through: link.term) else {
             giveUp("the backlog of changes has overflowed")
             return finishSending()
         }
         if batches.isEmpty { return finishSending() }
+
         changes.link?.pending = batches
         return .send(batches, as: BackupName(of: batches, in: link.chain, isEncrypted: schedule.isEncrypted))
     }
 
     private mutating func finishSending() -> BackupAction {
-        // A former leader has sent its last entries, because the next one may have started too recently to have them.
+        // A former leader drops its chain only after sending its last entries, because the next leader may have started
+        // too recently to have them.
         changes.link = activeLink
         if changes.isLastRound { return .end }
         guard let leadingTerm else { return follow() }
+
         guard changes.link == nil else { return readBackNext() }
         if let obstacle = obstacle() { return wait(for: obstacle) }
         changes.listing = .takeover(leadingTerm)
         return .list(.all)
     }
 
+    /// Finishes the round of a member that does not lead: it adopts the leader's lag and trims its own backlog.
     private mutating func follow() -> BackupAction {
         changes.broken = nil
         _ = judgeClearText()
+
         // Without another leader, nobody has sent the entries.
         guard member.leader != .none, member.leader != member.id else { return endRound() }
         if let response = peers.response(of: member.leader) { lag.follow(response) }
+
         guard lag.abandonedSince == nil else {
             return failRound(
                 "the leader \(member.leader) has no --backup-changes-interval: give all members the same backup flags")
         }
+
         let keptMilliseconds = max(Self.keptMillisecondsMin, Self.keptIntervals * schedule.changesMilliseconds)
         backlog.forget(before: member.milliseconds - keptMilliseconds)
         return endRound()
     }
 
     private mutating func endRound(within milliseconds: Int = .max) -> BackupAction {
-        // A former leader makes one attempt only.
+        // The entries of an earlier term get one attempt only. A member that leads again starts its takeover at once.
         if changes.link != nil, activeLink == nil, leadingTerm != nil, !changes.isLastRound {
             changes.link = nil
             return .wait(milliseconds: 0)
         }
+
         changes.link = activeLink
         return changes.isLastRound ? .end : .wait(milliseconds: min(schedule.changesMilliseconds, milliseconds))
     }
@@ -153,14 +168,17 @@ extension BackupTurn {
 
     // MARK: Chains
 
+    /// Resumes one of the listed chains, or begins a new one.
     private mutating func takeOver(among files: [BackupFile], term: Term) {
         guard let history = member.lineage.history else { invariantFailed("a chain needs a history") }
+
         ledger.learn(files, member)
         let names = files.filter(ledger.isSound).map(\.name)
         let chains = BackupChain.group(names)
         let resumption = ChainResumption(
             among: chains, history: history, broken: changes.broken,
             isForked: { member.lineage.branch.contradicts($0) }, continues: backlog.continues)
+
         var link: ChainLink
         let audit = AuditState(otherNames: files.count, at: member.milliseconds)
         switch resumption {
@@ -173,6 +191,7 @@ extension BackupTurn {
             effects.notices.append(.beganChain(id, link.sent))
         }
         backlog.forget(through: link.sent)
+
         if link.hasSnapshot {
             lag.endLoss()
             // The backlog has the times at which this member applied the entries, which may be long after they were made.
@@ -180,6 +199,7 @@ extension BackupTurn {
         } else if let since = lossStart(among: names) {
             lag.beginLoss(since: since)
         }
+
         changes.link = link
         changes.broken = nil
         changes.roundEnd = backlog.last.index
@@ -187,10 +207,11 @@ extension BackupTurn {
         effects.wakesOtherLane = true
     }
 
-    /// The time of the newest state of this member's branch that the files restore; nil if that lacks no revision.
+    /// The time of the newest state of this member's branch that the files restore; nil if that state is up to date.
     func lossStart(among names: [BackupName]) -> Int? {
         let own = names.filter { $0.history == member.lineage.history && member.lineage.branch.contains($0) }
         let index = BackupChain.group(own).flatMap(\.spans).map(\.end.index).max()
+
         // A member that is cut off goes on saving an old state, so a later time says nothing.
         guard let last = own.map(\.end).filter({ $0.index == index }).min(by: BackupMoment.precedes) else {
             return first.milliseconds
@@ -198,11 +219,13 @@ extension BackupTurn {
         return last.revision < member.revision ? member.milliseconds(at: last.seconds) : nil
     }
 
+    /// Leaves the current chain, so that the next takeover begins a new one.
     mutating func giveUp(_ reason: String, since: Int? = nil) {
         effects.notices.append(.leftChain(reason: reason))
         if leadingTerm != nil {
             lag.beginLoss(since: min(since ?? member.milliseconds, status.lagStart(backlog) ?? member.milliseconds))
         }
+
         changes.broken = changes.link?.chain
         changes.link = nil
     }
@@ -215,23 +238,27 @@ extension BackupTurn {
             reportFailure(failure.text)
             return noteSent(receipt, isRead: false)
         }
+
         ledger.noteBad(receipt.name, member)
         return failRound(failure.text)
     }
 
     private mutating func noteSent(_ receipt: BackupReceipt, isRead: Bool) -> BackupAction {
         guard var link = changes.link.take() else { invariantFailed("an incremental file belongs to a chain") }
+
         if isRead {
             link.unreadSince = nil
         } else {
             link.unreadSince = link.unreadSince ?? backlog.oldestMilliseconds ?? member.milliseconds
             link.unread.append(receipt)
         }
+
         link.pending = nil
         link.sent = receipt.name.end.index
         link.audit.noteWritten(receipt.name)
         backlog.forget(through: link.sent)
         changes.link = link
+
         if link.unread.count > Self.unreadCountMax { giveUp("too many incremental files cannot be read back") }
         return sendNext()
     }
@@ -239,12 +266,14 @@ extension BackupTurn {
     /// Verifies the incremental files that could not be read at first.
     private mutating func readBackNext() -> BackupAction {
         guard var link = changes.link, !link.unread.isEmpty, !member.isStopping else { return endRound() }
+
         // Retention may remove the incremental files that a verified snapshot supersedes.
         if let snapshot = snapshots.verified?.receipt.name, snapshot.chain == link.chain {
             link.unread.removeAll { $0.name.end.index <= snapshot.end.index }
         }
         if link.unread.isEmpty { link.unreadSince = nil }
         changes.link = link
+
         return link.unread.first.map(BackupAction.verify) ?? endRound()
     }
 
@@ -255,6 +284,7 @@ extension BackupTurn {
             giveUp("the backup location has stored a file wrongly")
             return finishSending()
         }
+
         changes.link?.unread.removeFirst()
         if changes.link?.unread.isEmpty == true { changes.link?.unreadSince = nil }
         return readBackNext()

@@ -40,7 +40,7 @@ struct Neighbours: Sendable {
     var identified: [String: BackupName] = [:]
     /// The end of each other history, as it was first seen.
     var firstEnds: [UInt64?: BackupMoment] = [:]
-    /// The histories of which the log has told.
+    /// The other histories that have been logged. This list and the next two keep a notice from being repeated.
     var told: [UInt64?] = []
     var toldLiving: [UInt64] = []
     var toldUnheard: [String] = []
@@ -49,7 +49,7 @@ struct Neighbours: Sendable {
 extension BackupTurn {
     /// The removal gives up after this many refusals. A key that may not delete would fail at every file.
     private static let refusalsMax = 3
-    /// Another lane or member may still be writing a younger incremental file.
+    /// The age at which a partial incremental file is a leftover. Another lane or member may still write a younger one.
     private static let leftoverSeconds = 600
 
     // MARK: The inventory
@@ -68,8 +68,9 @@ extension BackupTurn {
     mutating func noteInventory(_ files: [BackupFile], _ scope: ListingScope) {
         ledger.learn(files, member)
         snapshots.round.isListingWhole = scope == .all
+
         if case .chain(let chain, let first) = scope {
-            // A takeover during the listing has dropped the inventory. The next round lists everything.
+            // If a takeover during the listing has dropped the inventory, the next round lists everything.
             snapshots.inventory?.renew(chain, from: first, with: files)
         } else {
             snapshots.inventory = Inventory(files: files, listedMilliseconds: member.milliseconds)
@@ -79,20 +80,24 @@ extension BackupTurn {
             snapshots.round.leftovers = files.filter { isLeftover($0, among: names) }.map(\.text)
             tellOfOthers()
         }
+
         guard let known = snapshots.inventory?.files else { return }
         snapshots.unverified.removeAll { attempt in !known.contains { !$0.isPart && $0.name == attempt.receipt.name } }
     }
 
-    /// True for what an interrupted attempt has left.
+    /// True for a partial file that an interrupted write has left, and that this member may remove.
     private func isLeftover(_ file: BackupFile, among names: [BackupName]) -> Bool {
         guard file.isPart else { return false }
+
         let name = file.name
         if let ended = member.lineage.ended.first(where: { $0.history == name.history }) {
             return !ended.livesOn(among: names) && !ended.branch.contradicts(name)
         }
+
         guard name.history == nil || name.history == member.lineage.history, forked(among: [name]).isEmpty else {
             return false
         }
+
         if name.chain == nil { return name.member == member.id || member.removed.contains { $0 == name.member } }
         let isOver = name.kind == .snapshot || abs(member.seconds - name.end.seconds) > Self.leftoverSeconds
         return schedule.isContinuous && isOver
@@ -100,12 +105,14 @@ extension BackupTurn {
 
     private func survey() -> BackupSurvey {
         guard let history = member.lineage.history else { invariantFailed("a round needs a history") }
+
         let known = snapshots.inventory?.files ?? []
         let files = known.map { file in
             var file = file
             if file.name.history == nil { file.name = snapshots.neighbours.identified[file.name.text] ?? file.name }
             return file
         }
+
         var survey = BackupSurvey(
             files, for: schedule.isContinuous ? .leader : .member(member.id), history: history, lineage: member.lineage)
         survey.abandoned = member.removed
@@ -123,13 +130,15 @@ extension BackupTurn {
             snapshots.round.pruning = pruning
             return .identify(name)
         }
+
         if pruning.queue == nil {
-            // New settings make a round choose again. What it has removed must not count among the files that they keep.
+            // After a change of settings the round chooses again. Files that it has removed must not count as kept.
             snapshots.inventory?.remove(pruning.removed)
             pruning.queue = expired(newest: pruning.newest)[...]
         }
-        // A snapshot that stays needs its incremental files. There may be thousands, so a member that stops leaves them
-        // too.
+
+        // A snapshot that could not be removed still needs its incremental files. There may be thousands of those, so a
+        // stopping member leaves them too.
         let removesIncrementalFiles = pruning.refusals.isEmpty && !member.isStopping
         if let next = pruning.queue?.first,
             next.kind == .changes ? removesIncrementalFiles : pruning.refusals.count < Self.refusalsMax
@@ -137,10 +146,12 @@ extension BackupTurn {
             snapshots.round.pruning = pruning
             return .remove(next.text)
         }
-        // A refusal is no failure of the backup: the key may be meant only to add files.
+
+        // A refused removal does not fail the backup, because the access key may be meant only to add files.
         if let text = pruning.refusals.first { effects.notices.append(.removalRefused(text)) }
         snapshots.inventory?.remove(pruning.removed)
         snapshots.round.hasRemoved = !pruning.removed.isEmpty
+
         if pruning.newest == nil, snapshots.round.isRefused || activeLink?.refusal != nil {
             snapshots.hasTriedRoom = pruning.removed.isEmpty
         }
@@ -153,6 +164,7 @@ extension BackupTurn {
             snapshots.round.leftovers.removeFirst()
             return
         }
+
         snapshots.round.pruning?.queue?.removeFirst()
         if case .failed(let failure) = event {
             snapshots.round.pruning?.refusals.append(failure.text)
@@ -162,18 +174,21 @@ extension BackupTurn {
     }
 
     private mutating func expired(newest: BackupName?) -> [BackupName] {
-        // One refusal without a reason may be a passing fault, which must not cost the snapshots beyond the numbers.
+        // A single refusal without a reason may be transient, so it must not trigger the stricter retention.
         let isShortOfSpace = newest == nil && refusals.contains { $0.isFull || $0.count >= 2 }
-        // Backups that stop are worse than the loss of old ones that a silent member may have wanted.
+
+        // When space is short, new backups matter more than old ones that an unreachable member may want to keep.
         let unheard = isShortOfSpace ? [] : peers.unheard(member)
         if !unheard.isEmpty, unheard != snapshots.neighbours.toldUnheard {
             snapshots.neighbours.toldUnheard = unheard
             effects.notices.append(.awaitsSettings(unheard))
         }
+
         let names = survey().expired(
             by: schedule.rule, and: unheard.isEmpty ? peers.knownRules(member) : nil, newest: newest,
             live: activeLink.flatMap { $0.hasSnapshot ? $0.chain : nil }, isShortOfSpace: isShortOfSpace)
-        // Only a new listing shows that an ended history has not gone on.
+
+        // Only a fresh listing of the whole location shows that an ended history has written nothing since.
         return names.filter { snapshots.round.isListingWhole || $0.history == member.lineage.history }
     }
 
@@ -199,31 +214,37 @@ extension BackupTurn {
         if facts.otherBranch.isEmpty, !fork.isEmpty { effects.notices.append(.forked(fork)) }
         facts.otherBranch = fork
 
-        // Snapshots of earlier releases are most likely this member's own, unless it has no past.
+        // Snapshots of earlier releases are most likely this member's own, unless it started with an empty store.
         let others = survey().others.filter { $0.history.id != nil || member.beganEmpty }
         for other in others where snapshots.neighbours.firstEnds[other.history.id] == nil {
             snapshots.neighbours.firstEnds[other.history.id] = other.history.end
         }
+
         let ownStart = names.filter { $0.history == member.lineage.history }.map(\.end.seconds).min()
         let mayHaveLostData = others.contains { mayBeLostData($0.history, ownStartSeconds: ownStart) }
         facts.others = others
         facts.mayHaveLostData = mayHaveLostData
+
         for id in others.filter(\.livesOn).compactMap(\.history.id) where !snapshots.neighbours.toldLiving.contains(id)
         {
             snapshots.neighbours.toldLiving.append(id)
             effects.notices.append(.endedHistoryLivesOn(id))
         }
+
         guard others.contains(where: { !snapshots.neighbours.told.contains($0.history.id) }) else { return }
         snapshots.neighbours.told = others.map(\.history.id)
         effects.notices.append(.otherHistories(others, mayHaveLostData: mayHaveLostData, beganEmpty: member.beganEmpty))
     }
 
-    /// A history that has written since this one began has not lost its disk to it.
+    /// True if another history may be the data that this member had before it lost its disk. That is ruled out for a
+    /// history that has written backups since this member's history began.
     private func mayBeLostData(_ other: BackupHistory, ownStartSeconds: Int?) -> Bool {
         let related = member.lineage.ancestors.map(\.history) + member.lineage.ended.map(\.history)
         if related.contains(where: { $0 == other.id }) { return false }
+
         if let seen = snapshots.neighbours.firstEnds[other.id], BackupMoment.precedes(seen, other.end) { return false }
         if member.beganEmpty { return true }
+
         // A time in the future shows that this member's clock is behind, and then proves nothing.
         if let ownStartSeconds, ownStartSeconds >= UTCTime.setClockMin, other.end.seconds > ownStartSeconds,
             other.end.seconds <= member.seconds + 60

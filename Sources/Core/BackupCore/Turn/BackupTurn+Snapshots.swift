@@ -13,7 +13,7 @@ struct SnapshotLane: Sendable {
     }
 
     struct Round {
-        /// Nil if each member makes snapshots on their own.
+        /// Nil without continuous backups, where each member writes standalone snapshots.
         var chain: ChainID?
         var listedMilliseconds = 0
         /// True if the round has listed the whole location.
@@ -27,7 +27,7 @@ struct SnapshotLane: Sendable {
         var hasTriedVerifying = false
         /// The start of the round's own snapshot.
         var startMilliseconds: Int?
-        /// A snapshot that is not known to be for the present recipients.
+        /// The name of a snapshot that could not be shown to be encrypted for the current recipients.
         var unfit: String?
     }
 
@@ -36,7 +36,7 @@ struct SnapshotLane: Sendable {
     var inventory: Inventory?
     var unverified: [Attempt] = []
     var verified: Attempt?
-    /// A snapshot of another process that is for the present recipients.
+    /// The name of a snapshot from another process that is encrypted for the current recipients.
     var fit: String?
     var refusal: RefusedWrites?
     /// True if the last pruning after a refusal found nothing to remove.
@@ -48,6 +48,7 @@ struct SnapshotLane: Sendable {
 extension BackupTurn {
     mutating func runSnapshots(after event: BackupEvent) -> BackupAction {
         if member.isStopping { return endSnapshots(after: event) }
+
         switch (snapshots.action, event) {
         case (_, .woke):
             snapshots.round = SnapshotLane.Round(chain: activeLink?.chain)
@@ -76,6 +77,7 @@ extension BackupTurn {
         case (_, .failed(let failure)): return failSnapshot(failure.text)
         default: invariantFailed("a backup's result does not fit its action")
         }
+
         return continueRound()
     }
 
@@ -90,25 +92,30 @@ extension BackupTurn {
         return continuePruning() ?? .end
     }
 
+    /// Returns the first action that the round still has to do, or the wait for the next round.
     private mutating func continueRound() -> BackupAction {
         if let text = snapshots.round.leftovers.first { return .remove(text) }
         if let action = continuePruning() { return action }
+
         if !refusals.isEmpty, !snapshots.round.hasMadeRoom {
             snapshots.round.hasMadeRoom = true
             snapshots.round.hasRemoved = false
             snapshots.round.pruning = Pruning(newest: nil)
             if let action = continuePruning() { return action }
         }
+
         if snapshots.round.isRefused {
             return snapshots.round.hasRemoved ? .wait(milliseconds: 0) : waitForSnapshot(Self.retryMillisecondsMax)
         }
         if let start = snapshots.round.startMilliseconds {
             return waitForSnapshot(schedule.snapshotMilliseconds - (member.milliseconds - start))
         }
+
         if let attempt = snapshots.unverified.last, !snapshots.round.hasTriedVerifying {
             snapshots.round.hasTriedVerifying = true
             return .verify(attempt.receipt)
         }
+
         // The other lane ends the wait when it has a chain again.
         guard snapshots.round.chain == activeLink?.chain else { return waitForSnapshot(.max) }
         return waitIfNotDue() ?? openImage()
@@ -126,10 +133,11 @@ extension BackupTurn {
 
     // MARK: The schedule
 
-    /// Returns nil if a snapshot is due.
+    /// Returns a wait, or the check of the newest snapshot's recipients. Returns nil if a snapshot is due.
     private mutating func waitIfNotDue() -> BackupAction? {
         let chain = snapshots.round.chain
         if activeLink?.hasSnapshot == false { return nil }
+
         let own = (snapshots.inventory?.files ?? []).filter { file in
             let name = file.name
             return name.kind == .snapshot && name.history == member.lineage.history && name.chain == chain
@@ -137,6 +145,7 @@ extension BackupTurn {
                 && ledger.isSound(file) && !snapshots.unverified.contains { $0.receipt.name == name }
         }.map(\.name)
         let verified = snapshots.verified.flatMap { own.contains($0.receipt.name) ? $0 : nil }
+
         guard var newest = own.max(by: BackupName.precedes) else {
             if chain == nil, snapshots.verified.take() != nil {
                 snapshots.lastSuccessSeconds = 0
@@ -144,6 +153,7 @@ extension BackupTurn {
             }
             return nil
         }
+
         // The age is negative if the snapshot's time is in the future.
         var ageMilliseconds = (member.seconds - newest.end.seconds) * 1000
         if let verified, verified.receipt.name.end.entry == newest.end.entry {
@@ -155,9 +165,11 @@ extension BackupTurn {
         } else if newest.isEncrypted, snapshots.fit != newest.text {
             return .checkRecipients(newest)
         }
+
         let isUnchanged = chain != nil && newest.end.entry == backlog.last
         snapshots.lastSuccessSeconds = isUnchanged ? member.seconds : newest.end.seconds
         guard isUnchanged || (0..<schedule.snapshotMilliseconds).contains(ageMilliseconds) else { return nil }
+
         // A refused snapshot is no longer wanted.
         snapshots.refusal = nil
         return waitForSnapshot(isUnchanged ? .max : schedule.snapshotMilliseconds - ageMilliseconds)
@@ -177,14 +189,16 @@ extension BackupTurn {
     }
 
     private mutating func writeImage(at end: BackupMoment) -> BackupAction {
-        // The alarm may have come while the store persisted its entries.
+        // The alarm CORRUPT may have been raised while the store persisted its entries.
         if let obstacle = obstacle() { return waitForSnapshot(after: obstacle) }
         guard let history = member.lineage.history else { invariantFailed("a snapshot needs a history") }
+
         guard let chain = snapshots.round.chain else {
             let name = BackupName(member: member.id, history: history, end: end, isEncrypted: schedule.isEncrypted)
             // The same state in the same second has the same name, and a bad upload would replace the verified one.
             return name == snapshots.verified?.receipt.name ? waitForSnapshot(1000) : .writeImage(as: name)
         }
+
         return .writeImage(
             as: BackupName(.snapshot, of: chain, first: end.index, end: end, isEncrypted: schedule.isEncrypted))
     }
@@ -200,6 +214,7 @@ extension BackupTurn {
         effects.notices.append(.snapshotFailed(failure.text))
         // Only a listing may put the file into the inventory: one that does not exist would displace an older snapshot.
         if let receipt = failure.receipt { noteWritten(receipt) }
+
         snapshots.refusal = (snapshots.refusal ?? RefusedWrites()).repeated(by: failure)
         snapshots.round.isRefused = true
         snapshots.round.hasMadeRoom = false
@@ -209,17 +224,20 @@ extension BackupTurn {
     private mutating func noteVerified() {
         guard let attempt = snapshots.unverified.last else { invariantFailed("only an attempt is verified") }
         let name = attempt.receipt.name
-        // The location reads again, so the earlier attempts count like the snapshots of another process.
+
+        // The location is readable again, so the earlier attempts count like the snapshots of another process.
         snapshots.unverified = []
         snapshots.verified = attempt
         snapshots.lastSuccessSeconds = name.end.seconds
         snapshots.round.pruning = Pruning(newest: name)
         effects.notices.append(.saved(attempt.receipt, milliseconds: member.milliseconds - attempt.startMilliseconds))
+
         guard let link = activeLink, link.chain == name.chain else { return }
         // A snapshot from an earlier term of this member may be older than the chain's damage.
         guard link.hasSnapshot || name.end.entry.term >= link.term else { return }
         changes.link?.hasSnapshot = true
         changes.link?.audit.noteWritten(name)
+
         // The incremental files since the snapshot may have been lost meanwhile, so only an audit ends the lag.
         if !link.hasSnapshot {
             changes.link?.audit.isDue = true
@@ -227,7 +245,8 @@ extension BackupTurn {
         }
     }
 
-    /// Returns nil if the round goes on to a new snapshot: a key that cannot read must not end the backups.
+    /// Handles a failed read-back. Returns nil if the round continues with a new snapshot, because an access key
+    /// without the right to read must not stop the backups.
     private mutating func noteUnverified(_ receipt: BackupReceipt, _ failure: BackupFailure) -> BackupAction? {
         guard let attempt = snapshots.unverified.last else { invariantFailed("only an attempt is verified") }
         if failure.kind == .mismatch {
@@ -235,6 +254,7 @@ extension BackupTurn {
             ledger.noteBad(receipt.name, member)
             return failSnapshot(failure.text)
         }
+
         let isOver =
             member.milliseconds - attempt.startMilliseconds >= schedule.snapshotMilliseconds
             || receipt.name.chain != snapshots.round.chain

@@ -9,14 +9,14 @@ package enum ChainResumption: Equatable, Sendable {
     /// Resumes the last chain of the leader's history if its newest state can be restored, and the leader has all
     /// entries after it.
     ///
-    /// It leaves a chain whose snapshots are behind those of an earlier one, as after a leader that was cut off has begun
-    /// it. Retention counts the latest snapshots, so the location would need room for this chain's beside them.
+    /// A chain is not resumed if its snapshots are behind those of an earlier chain, which happens if an isolated
+    /// leader began it. Retention keeps the latest snapshots, so the location would need room for those of both chains.
     ///
     /// - Parameters:
     ///   - chains: In the order of `BackupChain.group`.
     ///   - broken: The chain that this leader has given up. The location may no longer show it.
     ///   - isForked: True for a file of another branch.
-    ///   - continues: True if an entry is in the leader's history, and its journal has all later ones.
+    ///   - continues: True if an entry is in the leader's history, and its backlog contains all later ones.
     package init(
         among chains: [BackupChain], history: UInt64, broken: ChainID? = nil,
         isForked: (BackupName) -> Bool = { _ in false }, continues: (EntryID) -> Bool
@@ -24,6 +24,7 @@ package enum ChainResumption: Equatable, Sendable {
         let related = chains.filter { $0.id?.history == history }
         let latest = related.flatMap(\.snapshots).filter { !isForked($0) }.map(\.end.index).max() ?? .zero
         let isOvertaken = related.last?.snapshots.last.map { $0.end.index < latest } ?? false
+
         if broken == nil, !isOvertaken, let own = related.last, let id = own.id, own.spans.last?.gap == nil,
             continues(own.head.entry), continues(own.end.entry)
         {
@@ -49,6 +50,7 @@ package enum ChainAudit: Equatable, Sendable {
             self = .broken(last: chain?.spans.last?.end)
             return
         }
+
         let starts = names.filter { $0.end.index > base }.map(\.first)
         self = .sound(from: min(base, sent, starts.min() ?? base))
     }

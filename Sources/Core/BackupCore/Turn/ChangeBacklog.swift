@@ -41,10 +41,10 @@ package final class ChangeBacklog: Sendable {
     private let bytesMax: Int
     private let content = Mutex(Content())
 
-    /// - Parameter bytesMax: Beyond this the oldest entries give way, and the next backup then begins a new chain.
+    /// - Parameter bytesMax: Above this size the oldest entries are dropped, and the next backup begins a new chain.
     package init(bytesMax: Int = 64 << 20) { self.bytesMax = bytesMax }
 
-    /// Names the entry before the first that is recorded.
+    /// Sets the entry that precedes the first recorded batch.
     package func begin(after entry: EntryID) { content.withLock { $0.base = entry } }
 
     /// Notes that the entries after `index` are applied when they are made. Call this before the turn's first step.
@@ -55,14 +55,17 @@ package final class ChangeBacklog: Sendable {
         var batch = batch
         let bytes = batch.footprintBytes
         let lead = batch.seconds - milliseconds / 1000
+
         return content.withLock { content in
             batch.isLate = abs(lead - (content.leadSeconds ?? lead)) >= Self.jumpSecondsMin
             content.leadSeconds = lead
+
             content.milliseconds.append(milliseconds)
             let isNewTerm = content.last.term != batch.end.entry.term
             content.batches.append(batch)
             content.bytes += bytes
             content.oldestMilliseconds = content.oldestMilliseconds ?? milliseconds
+
             while content.bytes > bytesMax, content.batches.count > 1 { content.removeFirst() }
             content.bytesSinceSignal += bytes
             guard isNewTerm || content.bytesSinceSignal >= Self.fileBytesTarget else { return false }
@@ -90,12 +93,15 @@ package final class ChangeBacklog: Sendable {
     func nextBatches(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
         content.withLock { content in
             guard content.base.index <= index else { return nil }
+
             var (selected, bytes) = ([ChangeBatch](), 0)
             for var batch in content.batches where batch.end.entry.index > index {
                 // The location has the earlier entries, with their true times. A restart gives them a later one.
                 if batch.entries[0].index <= index { batch.entries.removeAll { $0.index <= index } }
                 guard bytes < Self.fileBytesTarget, batch.entries[0].term <= term else { break }
-                // This member won `term` after its start. An empty entry changes nothing.
+
+                // This member won `term` after its start, so only entries of earlier terms can be replayed ones. Empty
+                // entries change nothing, so their time does not matter.
                 let isReplayed = batch.entries.contains {
                     $0.index <= content.caughtUp && $0.term < term && !$0.payload.isEmpty
                 }
@@ -103,7 +109,8 @@ package final class ChangeBacklog: Sendable {
                 selected.append(batch)
                 bytes += batch.footprintBytes
             }
-            // The margin is for data that do not compress, and for their encryption.
+
+            // The margin is for incompressible data, and for the overhead of encryption.
             return bytes < Self.fileBytesMax * 9 / 10 ? selected : nil
         }
     }

@@ -1,7 +1,7 @@
 /// Keeps the start of a lag across restarts and changes of the leader.
 ///
-/// A side file exists only while the lag is unusually long, and has its start as a calendar time in seconds. If the file
-/// is unreadable, the backups lag all the same, since a time that is not known.
+/// A side file exists only while the lag is unusually long. It contains the lag's start as a calendar time in seconds.
+/// An unreadable file still means that the backups lag, but since an unknown time.
 struct LagMonitor: Sendable {
     /// The file's time is this much earlier than the lag's start, so that a restart never shortens a lag.
     private static let marginMilliseconds = 2000
@@ -21,6 +21,7 @@ struct LagMonitor: Sendable {
     init(_ file: BackupNote, _ member: BackupMember, _ schedule: BackupSchedule) {
         usualMillisecondsMax = 3 * schedule.changesMilliseconds + 2000
         guard file != .missing else { return }
+
         var since = member.milliseconds - usualMillisecondsMax - 1
         if case .text(let text) = file, let seconds = UInt32(text.prefix { $0 != "\n" }) {
             since = min(since, member.milliseconds(at: Int(seconds)))
@@ -50,7 +51,7 @@ struct LagMonitor: Sendable {
         notedSince = since.flatMap { member.milliseconds - $0 > usualMillisecondsMax ? $0 : nil }
     }
 
-    /// Notes what the leader has said.
+    /// Adopts the lag that the leader has announced.
     mutating func follow(_ response: PeerSettings.Response) {
         guard let leader = response.announcement else {
             abandonedSince = nil
@@ -60,6 +61,7 @@ struct LagMonitor: Sendable {
             abandonedSince = abandonedSince ?? notedSince ?? response.milliseconds
             return
         }
+
         abandonedSince = nil
         notedSince = leader.lagSeconds > 0 ? response.milliseconds - leader.lagSeconds * 1000 : nil
     }
@@ -68,6 +70,7 @@ struct LagMonitor: Sendable {
     mutating func takeChangedNote(_ member: BackupMember) -> BackupNote? {
         guard let notedSince else { return savedSince.take() == nil ? nil : .missing }
         if let savedSince, savedSince <= notedSince { return nil }
+
         // A leader reports whole seconds, so the start wavers. The margin keeps the file from being written each time.
         let since = notedSince - Self.marginMilliseconds
         savedSince = since
