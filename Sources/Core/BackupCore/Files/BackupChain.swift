@@ -107,10 +107,8 @@ package struct BackupChain: Sendable {
     /// week.
     package func standsAlone(_ snapshot: BackupName) -> Bool {
         guard let next = snapshots.first(where: { $0.end.index > snapshot.end.index }) else { return false }
-        return incrementalFiles.first.map {
-            $0.first > snapshot.end.index.advanced(by: 1) && $0.end.index > next.end.index
-        }
-            ?? true
+        guard let oldest = incrementalFiles.first else { return true }
+        return oldest.first > snapshot.end.index.advanced(by: 1) && oldest.end.index > next.end.index
     }
 
     /// Describes the hole between a moment and the next file.

@@ -103,7 +103,11 @@ package struct BackupName: Equatable, Sendable {
             "martlet-chain-\(chain)-\(indexes)-t\(end.entry.term)-r\(end.revision)-\(UTCTime.stamp(end.seconds))"
             + ".\(kind.rawValue)" + (isEncrypted ? ".age" : "")
 
-        (self.kind, self.chain, member, self.first, self.end) = (kind, chain, nil, first, end)
+        self.kind = kind
+        self.chain = chain
+        member = nil
+        self.first = first
+        self.end = end
         history = chain.history
     }
 
@@ -116,7 +120,9 @@ package struct BackupName: Equatable, Sendable {
 
     private init(single text: String, member: MemberID?, history: UInt64?, end: BackupMoment) {
         self.text = text
-        (kind, chain, first) = (.snapshot, nil, .zero)
+        kind = .snapshot
+        chain = nil
+        first = .zero
         self.member = member
         self.history = history
         self.end = end

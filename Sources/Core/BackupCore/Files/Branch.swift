@@ -30,7 +30,8 @@ package struct Branch: Equatable, Sendable {
     package func contradicts(_ name: BackupName, isLatest: Bool = false) -> Bool {
         let end = name.end.entry
         guard let own = terms.term(at: end.index) else { return false }
-        return end.term < own || end.term > own && (isLatest || end.index <= entry.index)
+        let isOwnTermFinal = isLatest || end.index <= entry.index
+        return end.term < own || (end.term > own && isOwnTermFinal)
     }
 
     /// Describes files of other branches; nil if there are none.

@@ -8,7 +8,8 @@ package enum UTCTime {
 
     /// A time such as `2026-01-31T12:00:00Z`.
     package static func text(_ seconds: Int) -> String {
-        var (seconds, parts) = (seconds, tm())
+        var seconds = seconds
+        var parts = tm()
         gmtime_r(&seconds, &parts)
 
         var text = [UInt8](repeating: 0, count: 64)
@@ -37,10 +38,11 @@ package enum UTCTime {
         if zone == "Z" { return seconds }
 
         let numbers = zone.dropFirst().split(separator: ":").compactMap { $0.count == 2 ? UInt8($0) : nil }
-        guard zone.count == 6, zone.first == "+" || zone.first == "-", numbers.count == 2, numbers[0] < 24,
-            numbers[1] < 60
-        else { return nil }
-        return seconds - (Int(numbers[0]) * 3600 + Int(numbers[1]) * 60) * (zone.first == "-" ? -1 : 1)
+        let hasSign = zone.first == "+" || zone.first == "-"
+        guard zone.count == 6, hasSign, numbers.count == 2, numbers[0] < 24, numbers[1] < 60 else { return nil }
+
+        let offsetSeconds = Int(numbers[0]) * 3600 + Int(numbers[1]) * 60
+        return zone.first == "-" ? seconds + offsetSeconds : seconds - offsetSeconds
     }
 
     /// Parses a time of RFC 3339, or a duration before `now`, such as `10m ago`.

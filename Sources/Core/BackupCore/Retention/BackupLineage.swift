@@ -63,7 +63,8 @@ package struct HistoryEnding: Sendable {
         if let replaced { add(ending(replaced, logEnd: replacedLogEnd) + replaced.ended) }
         if endsRestored { add(ending(image, logEnd: .zero)) }
         // A test restore inherits nothing, because the original cluster still counts those backups as its own.
-        if endsRestored || list.contains(where: { $0.history == image.history }) { add(image.ended) }
+        let endsImageHistory = endsRestored || list.contains { $0.history == image.history }
+        if endsImageHistory { add(image.ended) }
 
         return list.prefix(EndedHistory.countMax).map { Self.noting(image, in: $0) }
     }

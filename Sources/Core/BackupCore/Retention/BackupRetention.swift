@@ -62,7 +62,9 @@ package struct BackupRetention {
     ///   - newest: The snapshot that was just verified. It is kept even if others end at the same entry.
     package func expired(among names: [BackupName], newest: BackupName? = nil) -> [BackupName] {
         let names = names.filter { $0.isOfTimer == (maker == .timer) }
-        let estates = ended.filter { $0.history != history }.reversed().map { $0.estate(among: names, doubted) }
+        let inherited = ended.filter { $0.history != history }.reversed().map {
+            $0.inheritedFiles(among: names, doubted)
+        }
         let preceding = precedingState(names)
 
         // A snapshot that could be read back only late may have successors by now, and then counts like any other.
@@ -70,7 +72,7 @@ package struct BackupRetention {
         let newest = isOvertaken ? nil : newest
         let past = preceding.filter { $0 != newest }
 
-        let snapshots = (estates.map(\.files) + [past]).flatMap { files in
+        let snapshots = (inherited.map(\.files) + [past]).flatMap { files in
             files.filter { $0.kind == .snapshot }.sorted(by: BackupName.precedes)
         }
         var line = snapshots.filter { !doubted.contains($0.text) && ($0.history != history || isOwn($0)) }
@@ -79,7 +81,7 @@ package struct BackupRetention {
         guard let start = startOfNewest(line) else { return [] }
         let oldest = line[start]
 
-        let histories = estates.map(\.history) + [history]
+        let histories = inherited.map(\.history) + [history]
         func rank(_ name: BackupName) -> Int { histories.firstIndex { $0 == name.history } ?? histories.count }
         func isSuperseded(_ name: BackupName) -> Bool {
             (rank(name), name.end.index) <= (rank(oldest), oldest.end.index)
@@ -96,9 +98,9 @@ package struct BackupRetention {
         // The files that restore the newest state never expire.
         let chained = preceding.filter { live == nil ? $0.chain != nil : $0.chain == live }
         let needed = BackupChain.newestState(among: chained.filter { !doubted.contains($0.text) })
-        let kept = Set((firsts + needed + estates.flatMap(\.leftOut)).map(\.text))
+        let kept = Set((firsts + needed + inherited.flatMap(\.leftOut)).map(\.text))
 
-        let incrementalFiles = (estates.flatMap(\.files) + past).filter {
+        let incrementalFiles = (inherited.flatMap(\.files) + past).filter {
             $0.kind == .changes && isSuperseded($0) && mayRemove($0)
         }
         return (older + incrementalFiles).filter { !kept.contains($0.text) }
@@ -122,13 +124,13 @@ package struct BackupRetention {
     /// earlier files of their chains are left out too, because a restore of such a file needs them.
     private func precedingState(_ names: [BackupName]) -> [BackupName] {
         let own = names.filter { $0.history == history }
-        var parting: [ChainID: LogIndex] = [:]
+        var forkIndexes: [ChainID: LogIndex] = [:]
         for name in own where !branch.contains(name) {
-            if let chain = name.chain { parting[chain] = min(parting[chain] ?? name.end.index, name.end.index) }
+            if let chain = name.chain { forkIndexes[chain] = min(forkIndexes[chain] ?? name.end.index, name.end.index) }
         }
 
         return own.filter { name in
-            branch.contains(name) && name.end.index >= name.chain.flatMap { parting[$0] } ?? .zero
+            branch.contains(name) && name.end.index >= name.chain.flatMap { forkIndexes[$0] } ?? .zero
         }
     }
 

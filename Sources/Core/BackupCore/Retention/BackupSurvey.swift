@@ -64,10 +64,11 @@ package struct BackupSurvey {
             return retention.expired(among: names, newest: newest)
         }
 
-        let lists = others?.filter { $0 != own }.map { Set(expired($0).map(\.text)) }
+        let expiredByOthers = others?.filter { $0 != own }.map { Set(expired($0).map(\.text)) }
         return expired(own).filter { name in
-            if name.history == history, name.member.map(BackupRetention.Maker.member) == maker { return true }
-            return lists?.allSatisfy { $0.contains(name.text) } ?? false
+            let isOwnSnapshot = name.history == history && name.member.map(BackupRetention.Maker.member) == maker
+            if isOwnSnapshot { return true }
+            return expiredByOthers?.allSatisfy { $0.contains(name.text) } ?? false
         }
     }
 
@@ -76,7 +77,9 @@ package struct BackupSurvey {
         BackupHistory.group(BackupChain.group(names.filter { $0.history != history })).compactMap { other in
             let own = files.filter { $0.name.history == other.id }
             let ended = lineage.ended.first { $0.history == other.id }
-            if let estate = ended?.estate(among: names, doubted), estate.files.count > estate.leftOut.count {
+            if let inherited = ended?.inheritedFiles(among: names, doubted),
+                inherited.files.count > inherited.leftOut.count
+            {
                 return nil
             }
 

@@ -32,24 +32,24 @@ package struct EndedHistory: Equatable, Sendable {
         names.contains { $0.history == history && $0.end.index > end }
     }
 
-    func estate(among all: [BackupName], _ doubted: Set<String>) -> InheritedFiles {
-        var estate = InheritedFiles(history: history)
-        if livesOn(among: all) { return estate }
+    func inheritedFiles(among all: [BackupName], _ doubted: Set<String>) -> InheritedFiles {
+        var inherited = InheritedFiles(history: history)
+        if livesOn(among: all) { return inherited }
 
         let names = all.filter { $0.history == history }
         let forked = Set(names.filter { branch.contradicts($0) }.compactMap(\.chain))
-        estate.files = names.filter { name in name.chain.map { !forked.contains($0) } ?? !branch.contradicts(name) }
+        inherited.files = names.filter { name in name.chain.map { !forked.contains($0) } ?? !branch.contradicts(name) }
 
-        guard estate.files.contains(where: { $0.end.index > taken }) else { return estate }
+        guard inherited.files.contains(where: { $0.end.index > taken }) else { return inherited }
 
         // The restore stopped before the history's end, so these backups may be the only copy of its last changes.
-        let sound = estate.files.filter { !doubted.contains($0.text) }
+        let sound = inherited.files.filter { !doubted.contains($0.text) }
         let last = sound.filter { $0.kind == .snapshot }.max(by: BackupName.precedes)
         let newest = Set(BackupChain.newestState(among: sound).map(\.text))
-        estate.leftOut = estate.files.filter {
+        inherited.leftOut = inherited.files.filter {
             $0 == last || $0.end.index > last?.end.index ?? .zero || newest.contains($0.text)
         }
-        return estate
+        return inherited
     }
 }
 

@@ -58,11 +58,15 @@ extension BackupTurn {
         if link.audit.isDue { return beginAudit(link) }
 
         let pace = AuditPace(schedule)
-        // A review lists the whole location, and so counts its names anew each time.
-        let names =
-            link.hasSnapshot
-            ? link.audit.nameCount + (schedule.isBucket ? 0 : link.audit.otherNames) : link.audit.otherNames
-        if member.milliseconds - link.audit.auditedMilliseconds >= pace.auditMilliseconds(names: names) {
+        let nameCount: Int
+        if link.hasSnapshot {
+            nameCount = link.audit.nameCount + (schedule.isBucket ? 0 : link.audit.otherNames)
+        } else {
+            // A review lists the whole location, and so counts its names anew each time.
+            nameCount = link.audit.otherNames
+        }
+
+        if member.milliseconds - link.audit.auditedMilliseconds >= pace.auditMilliseconds(names: nameCount) {
             if link.hasSnapshot { return beginAudit(link) }
             // Until the chain has a snapshot, a restore rests on older files, and the lag grows if those are lost.
             changes.listing = .review
@@ -95,13 +99,7 @@ extension BackupTurn {
         }
 
         if case .review = changes.listing {
-            ledger.learn(files, member)
-            if !link.hasSnapshot, let since = lossStart(among: files.filter(ledger.isSound).map(\.name)) {
-                lag.beginLoss(since: since)
-            }
-            changes.link?.audit.auditedMilliseconds = member.milliseconds
-            changes.link?.audit.otherNames = files.count
-            changes.link?.unseenSince = nil
+            finishReview(of: files, link)
             return nil
         }
 
@@ -135,5 +133,17 @@ extension BackupTurn {
         link.unseenSince = nil
         changes.link = link
         return nil
+    }
+
+    /// Updates the lag from a listing of the whole location, which replaces the audit while the chain has no snapshot.
+    private mutating func finishReview(of files: [BackupFile], _ link: ChainLink) {
+        ledger.learn(files, member)
+        if !link.hasSnapshot, let since = lossStart(among: files.filter(ledger.isSound).map(\.name)) {
+            lag.beginLoss(since: since)
+        }
+
+        changes.link?.audit.auditedMilliseconds = member.milliseconds
+        changes.link?.audit.otherNames = files.count
+        changes.link?.unseenSince = nil
     }
 }

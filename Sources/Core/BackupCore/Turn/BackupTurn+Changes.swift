@@ -50,7 +50,8 @@ extension BackupTurn {
         case (_, .woke):
             changes.isLastRound = member.isStopping
             changes.roundEnd = backlog.last.index
-            if leadingTerm == nil || !schedule.isEncrypted, let others = peers.question(member) { return .ask(others) }
+            let needsPeerSettings = leadingTerm == nil || !schedule.isEncrypted
+            if needsPeerSettings, let others = peers.question(member) { return .ask(others) }
             return beginRound()
 
         case (.ask, _): return beginRound()
@@ -141,7 +142,8 @@ extension BackupTurn {
 
     private mutating func endRound(within milliseconds: Int = .max) -> BackupAction {
         // The entries of an earlier term get one attempt only. A member that leads again starts its takeover at once.
-        if changes.link != nil, activeLink == nil, leadingTerm != nil, !changes.isLastRound {
+        let hasLinkOfEarlierTerm = changes.link != nil && activeLink == nil
+        if hasLinkOfEarlierTerm, leadingTerm != nil, !changes.isLastRound {
             changes.link = nil
             return .wait(milliseconds: 0)
         }

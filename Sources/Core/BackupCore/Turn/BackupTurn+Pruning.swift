@@ -56,12 +56,14 @@ extension BackupTurn {
 
     mutating func beginInventory() -> BackupAction {
         snapshots.round.listedMilliseconds = member.milliseconds
+        guard let chain = snapshots.round.chain, let known = snapshots.inventory else { return .list(.all) }
+
+        let ageMilliseconds = member.milliseconds - known.listedMilliseconds
+        let isFresh = ageMilliseconds < AuditPace(schedule).inventoryMilliseconds(names: known.files.count)
         // The first refusals may have causes that only a whole listing shows.
-        guard let chain = snapshots.round.chain, let known = snapshots.inventory,
-            member.milliseconds - known.listedMilliseconds
-                < AuditPace(schedule).inventoryMilliseconds(names: known.files.count),
-            refusals.allSatisfy({ $0.count > 2 })
-        else { return .list(.all) }
+        let hasNewRefusal = refusals.contains { $0.count <= 2 }
+        guard isFresh, !hasNewRefusal else { return .list(.all) }
+
         return .list(.chain(chain, from: known.start(ofNewsIn: chain)))
     }
 
@@ -78,7 +80,7 @@ extension BackupTurn {
             changes.link?.audit.otherNames = files.count
             let names = files.map(\.name)
             snapshots.round.leftovers = files.filter { isLeftover($0, among: names) }.map(\.text)
-            tellOfOthers()
+            reportOtherHistories()
         }
 
         guard let known = snapshots.inventory?.files else { return }
@@ -94,13 +96,12 @@ extension BackupTurn {
             return !ended.livesOn(among: names) && !ended.branch.contradicts(name)
         }
 
-        guard name.history == nil || name.history == member.lineage.history, forked(among: [name]).isEmpty else {
-            return false
-        }
+        let mayBeOwnHistory = name.history == nil || name.history == member.lineage.history
+        guard mayBeOwnHistory, forked(among: [name]).isEmpty else { return false }
 
         if name.chain == nil { return name.member == member.id || member.removed.contains { $0 == name.member } }
-        let isOver = name.kind == .snapshot || abs(member.seconds - name.end.seconds) > Self.leftoverSeconds
-        return schedule.isContinuous && isOver
+        let isAbandoned = name.kind == .snapshot || abs(member.seconds - name.end.seconds) > Self.leftoverSeconds
+        return schedule.isContinuous && isAbandoned
     }
 
     private func survey() -> BackupSurvey {
@@ -140,9 +141,8 @@ extension BackupTurn {
         // A snapshot that could not be removed still needs its incremental files. There may be thousands of those, so a
         // stopping member leaves them too.
         let removesIncrementalFiles = pruning.refusals.isEmpty && !member.isStopping
-        if let next = pruning.queue?.first,
-            next.kind == .changes ? removesIncrementalFiles : pruning.refusals.count < Self.refusalsMax
-        {
+        let removesSnapshots = pruning.refusals.count < Self.refusalsMax
+        if let next = pruning.queue?.first, next.kind == .changes ? removesIncrementalFiles : removesSnapshots {
             snapshots.round.pruning = pruning
             return .remove(next.text)
         }
@@ -152,10 +152,11 @@ extension BackupTurn {
         snapshots.inventory?.remove(pruning.removed)
         snapshots.round.hasRemoved = !pruning.removed.isEmpty
 
-        if pruning.newest == nil, snapshots.round.isRefused || activeLink?.refusal != nil {
+        let isWriteRefused = snapshots.round.isRefused || activeLink?.refusal != nil
+        if pruning.newest == nil, isWriteRefused {
             snapshots.hasTriedRoom = pruning.removed.isEmpty
         }
-        if snapshots.round.isListingWhole, snapshots.round.hasRemoved { tellOfOthers() }
+        if snapshots.round.isListingWhole, snapshots.round.hasRemoved { reportOtherHistories() }
         return nil
     }
 
@@ -208,7 +209,7 @@ extension BackupTurn {
 
     // MARK: The files of others
 
-    private mutating func tellOfOthers() {
+    private mutating func reportOtherHistories() {
         let names = (snapshots.inventory?.files ?? []).filter { !$0.isPart }.map(\.name)
         let fork = Branch.describe(forked(among: names)) ?? ""
         if facts.otherBranch.isEmpty, !fork.isEmpty { effects.notices.append(.forked(fork)) }

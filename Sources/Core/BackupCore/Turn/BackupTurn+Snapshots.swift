@@ -138,12 +138,7 @@ extension BackupTurn {
         let chain = snapshots.round.chain
         if activeLink?.hasSnapshot == false { return nil }
 
-        let own = (snapshots.inventory?.files ?? []).filter { file in
-            let name = file.name
-            return name.kind == .snapshot && name.history == member.lineage.history && name.chain == chain
-                && (chain != nil || name.member == member.id) && member.lineage.branch.contains(name)
-                && ledger.isSound(file) && !snapshots.unverified.contains { $0.receipt.name == name }
-        }.map(\.name)
+        let own = (snapshots.inventory?.files ?? []).filter { isOwnSoundSnapshot($0, in: chain) }.map(\.name)
         let verified = snapshots.verified.flatMap { own.contains($0.receipt.name) ? $0 : nil }
 
         guard var newest = own.max(by: BackupName.precedes) else {
@@ -173,6 +168,15 @@ extension BackupTurn {
         // A refused snapshot is no longer wanted.
         snapshots.refusal = nil
         return waitForSnapshot(isUnchanged ? .max : schedule.snapshotMilliseconds - ageMilliseconds)
+    }
+
+    /// True for a snapshot that counts for the schedule: one of this chain, or without a chain one of this member.
+    private func isOwnSoundSnapshot(_ file: BackupFile, in chain: ChainID?) -> Bool {
+        let name = file.name
+        guard name.kind == .snapshot, name.history == member.lineage.history, name.chain == chain else { return false }
+        guard chain != nil || name.member == member.id, member.lineage.branch.contains(name) else { return false }
+
+        return ledger.isSound(file) && !snapshots.unverified.contains { $0.receipt.name == name }
     }
 
     // MARK: Saving
@@ -255,9 +259,10 @@ extension BackupTurn {
             return failSnapshot(failure.text)
         }
 
-        let isOver =
+        let isOutdated =
             member.milliseconds - attempt.startMilliseconds >= schedule.snapshotMilliseconds
             || receipt.name.chain != snapshots.round.chain
-        return snapshots.round.startMilliseconds == nil && isOver ? nil : failSnapshot(failure.text)
+        let isFromEarlierRound = snapshots.round.startMilliseconds == nil
+        return isFromEarlierRound && isOutdated ? nil : failSnapshot(failure.text)
     }
 }

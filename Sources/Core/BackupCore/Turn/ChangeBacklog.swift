@@ -94,7 +94,8 @@ package final class ChangeBacklog: Sendable {
         content.withLock { content in
             guard content.base.index <= index else { return nil }
 
-            var (selected, bytes) = ([ChangeBatch](), 0)
+            var selected = [ChangeBatch]()
+            var bytes = 0
             for var batch in content.batches where batch.end.entry.index > index {
                 // The location has the earlier entries, with their true times. A restart gives them a later one.
                 if batch.entries[0].index <= index { batch.entries.removeAll { $0.index <= index } }
