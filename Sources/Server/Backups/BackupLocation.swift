@@ -4,9 +4,10 @@
 // - `IncrementalFile`: the format of committed entries. `AgeWriter`, `AgeReader`: encryption.
 // - `BackupChoice`, `BackupArchive`: choose the files for a moment, and rebuild its store.
 //
-// The names of the files and all decisions are in BackupCore, which this module passes on to its users.
+// The names of the files and the server's decisions are in BackupCore, which this module re-exports.
 //
 // Owner thread: none. Every call blocks, and each object is used by one thread at a time.
+// Invariants: a file gets its name only when it is complete, and a restore never skips a missing or damaged entry.
 
 import Glibc
 @_exported public import MartletBackupCore
@@ -21,22 +22,22 @@ package protocol BackupLocation {
     func names() throws -> [String]
     /// The files whose names begin with `prefix` and sort after `start`. A bucket needs fewer requests for these.
     func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry]
-    /// Those of these files that exist. The cost does not depend on the number of other files.
+    /// The entries of the named files that exist. The cost does not depend on the number of other files.
     func entries(named names: [String]) throws -> [LocationEntry]
     /// Stores the chunks that `next` returns. The name appears only when all of them are stored.
     func write(_ name: String, chunks next: () throws -> Bytes?) throws
-    /// Returns fewer bytes at the end of the file.
+    /// Reads a range of a file. Returns fewer bytes at the end of the file.
     func read(_ name: String, range: Range<Int>) throws -> Bytes
     /// Reads the first bytes of several files at once. It may leave out any file, and does so after an error.
     func readStarts(of names: [String], bytes count: Int) -> [String: Bytes]
-    /// Succeeds also if the file does not exist.
+    /// Removes a file. Succeeds even if the file does not exist.
     func remove(_ name: String) throws
 }
 
 /// A file of any kind at a backup location.
 package struct LocationEntry: Sendable {
     let text: String
-    /// Nil if the location does not tell.
+    /// Nil if the location does not report sizes.
     let sizeBytes: Int?
 }
 
@@ -95,14 +96,16 @@ package struct LocationSettings: Sendable {
     package var isBucket: Bool { address.hasPrefix(S3Bucket.scheme) }
     package var isURL: Bool { address.drop { $0.isLetter || $0.isNumber }.hasPrefix("://") }
 
-    /// Names the variables of Amazon's tools that are set, but do not count here.
+    /// A warning for each environment variable of Amazon's tools that differs from the setting in use, and is ignored.
     package var warnings: [String] {
         guard isBucket else { return [] }
+
         let endpoint = s3Endpoint.isEmpty ? amazonURL(of: "s3") : s3Endpoint
         let settings = [
             ("AWS_REGION", "region", s3Region), ("AWS_DEFAULT_REGION", "region", s3Region),
             ("AWS_ENDPOINT_URL", "endpoint", endpoint), ("AWS_ENDPOINT_URL_S3", "endpoint", endpoint),
         ]
+
         return settings.compactMap { variable, flag, used in
             guard let value = S3Credentials.variable(variable),
                 value.split(separator: "/") != used.split(separator: "/")
@@ -131,7 +134,7 @@ package struct LocationSettings: Sendable {
 struct BackupDirectory: BackupLocation {
     /// The store's own disk keeps a quarter of its size free, or this much if that is less.
     private static let reserveBytesMax = 512 << 20
-    /// With less than this, a directory is full whatever the error says.
+    /// With less free space than this, a directory counts as full, whatever the error says.
     private static let roomBytesMin = 64 << 10
 
     let path: String
@@ -161,12 +164,14 @@ struct BackupDirectory: BackupLocation {
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
         let file = try explaining { try SnapshotFile(partOf: "\(path)/\(name)", checksHash: false) }
+
         var directoryStatus = stat()
         if stat(path, &directoryStatus) == 0,
             let mode = SharedDirectory.mode(of: name, inDirectoryWith: directoryStatus.st_mode)
         {
             chmod("\(path)/\(name)\(SnapshotFile.partSuffix)", mode)
         }
+
         while let chunk = try next() {
             try checkRoom(for: chunk.count)
             try explaining { try chunk.withUnsafeBytes(file.append) }
@@ -174,7 +179,7 @@ struct BackupDirectory: BackupLocation {
         try explaining(file.finish)
     }
 
-    /// Throws if that many bytes would take the store's room.
+    /// Throws if writing that many bytes would use the space that is reserved for the store.
     func checkRoom(for count: Int) throws {
         let reserveBytes = reserveBytes
         guard reserveBytes > 0, try files.freeBytes(path) < reserveBytes + count else { return }
@@ -182,12 +187,13 @@ struct BackupDirectory: BackupLocation {
             description: "\(path) is on the store's disk, whose last \(reserveBytes >> 20) MiB stay free")
     }
 
-    /// The room that backups must leave; 0 on another disk than the store's.
+    /// The space that backups must leave free; 0 if they are not on the store's disk.
     private var reserveBytes: Int {
         func device(_ path: String) -> dev_t? {
             var about = stat()
             return stat(path, &about) == 0 ? about.st_dev : nil
         }
+
         var disk = statvfs()
         guard let own = device(path), sparedDirectories.contains(where: { device($0) == own }),
             statvfs(path, &disk) == 0
@@ -204,6 +210,7 @@ struct BackupDirectory: BackupLocation {
                     "\(error). Under systemd, create the directory for the user martlet, add ReadWritePaths=\(path) to "
                         + "[Service] with `systemctl edit martlet`, and restart the member")
             }
+
             guard cause?.isNoSpace == true || (try? files.freeBytes(path)) ?? .max < Self.roomBytesMin else {
                 throw error
             }
@@ -229,7 +236,8 @@ struct BackupDirectory: BackupLocation {
         try asOwnerIfRefused(of: path) { () throws(IOError) in try files.size("\(path)/\(name)") }
     }
 
-    /// An NFS server treats root as nobody, unless it is told otherwise. Root then does what `sudo -u OWNER` would.
+    /// Runs `body`, and runs it again as the item's owner if root is denied access. By default, an NFS server treats
+    /// root as nobody.
     private func asOwnerIfRefused<Result>(of item: String, _ body: () throws(IOError) -> Result) throws(IOError)
         -> Result
     {

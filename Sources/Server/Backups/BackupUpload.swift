@@ -6,7 +6,7 @@ import MartletTransportSecurity
 /// Writes one file to a backup location, encrypted if there are recipients, and compares the stored bytes with those it
 /// sent.
 package final class BackupUpload {
-    /// The location has other bytes than those that were sent. Only this shows that a file is bad.
+    /// The stored bytes differ from those that were sent. No other error shows that a file is bad.
     package struct Mismatch: Error, CustomStringConvertible {
         package let description: String
     }
@@ -26,27 +26,31 @@ package final class BackupUpload {
         _ name: BackupName, at location: any BackupLocation, for recipients: [AgeRecipient]
     ) throws -> Bool {
         guard name.isEncrypted, !recipients.isEmpty else { return name.isEncrypted == !recipients.isEmpty }
+
         // Each recipient takes about 100 bytes before the label.
         let head = try location.read(name.text, range: 0..<1024 + 128 * recipients.count).array
         let label = AgeRecipient.label(of: recipients).utf8
         return head.indices.contains { head[$0...].starts(with: label) }
     }
 
-    /// After an error the file may exist all the same, because only the answer may have been lost.
+    /// Uploads the chunks. The file may exist even after an error, because only the response may have been lost.
     package func write(for recipients: [AgeRecipient], chunks next: () throws -> Bytes?) throws -> BackupReceipt {
         let cipher = recipients.isEmpty ? nil : try AgeWriter(recipients, isLabelled: true)
         let digest = Digest(.sha256)
         var sizeBytes = 0
+
         try location.write(name.text) {
             if receipt != nil { return nil }
             let plain = try next()
             var chunk = plain ?? Bytes()
             if let cipher { chunk = plain == nil ? cipher.finish() : chunk.withUnsafeBytes { cipher.seal($0) } }
+
             chunk.withUnsafeBytes { digest.update($0) }
             sizeBytes += chunk.count
             if plain == nil { receipt = BackupReceipt(name: name, sizeBytes: sizeBytes, sha256: digest.finish()) }
             return chunk
         }
+
         guard let receipt else { invariantFailed("a backup location stores a file only after its last chunk") }
         return receipt
     }
@@ -58,6 +62,7 @@ package final class BackupUpload {
         let (name, sizeBytes) = (receipt.name, receipt.sizeBytes)
         let (next, digest) = (location.chunks(of: name.text), Digest(.sha256))
         var count = 0
+
         do {
             while count <= sizeBytes, let chunk = try next() {
                 try eachChunk()
@@ -65,6 +70,7 @@ package final class BackupUpload {
                 count += chunk.count
             }
         } catch { throw TransferError("reading \(name.text) back: \(error)") }
+
         guard digest.finish() != receipt.sha256 else { return }
         try? location.remove(name.text)
         throw Mismatch(

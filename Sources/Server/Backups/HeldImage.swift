@@ -25,17 +25,19 @@ package final class HeldImage {
             .martlet(clusterID: clusterID, memberID: memberID), reader: try store.makeImageReader())
         let head = try stream.nextChunk() ?? Bytes()
         header = try SnapshotHeader(head)
+
         (self.store, self.stream, self.head) = (store, stream, head)
         deadlineNanoseconds = SystemClock().now() + UInt64(secondsMax) * 1_000_000_000
         let fileBytes = store.backendSizes.fileBytes
         fileBytesMax = fileBytes + max(fileBytes / 2, growthBytesMin)
     }
 
-    /// Closes the image if it is over a limit. Call this also while a request is under way.
+    /// Closes the image if it is over a limit. Call this even while a request is under way.
     package func checkLimits() {
         guard stream?.isFinished == false else { return }
         let hasGrown = store.backendSizes.fileBytes > fileBytesMax
         guard hasGrown || SystemClock().now() >= deadlineNanoseconds else { return }
+
         stream = nil
         failure = TransferError(
             "the backup location is too slow: "

@@ -25,7 +25,7 @@ package struct IncrementalFile: Equatable, Sendable {
     private static let ratioMax = 1032
 
     package let chain: ChainID
-    /// Consecutive, and at least one.
+    /// The batches are consecutive, and there is at least one.
     package let batches: [ChangeBatch]
 
     package init(chain: ChainID, batches: [ChangeBatch]) {
@@ -42,6 +42,7 @@ package struct IncrementalFile: Equatable, Sendable {
         for number in [UInt64(chain.number), chain.history, batches[0].entries[0].index.rawValue] {
             content.append(number: number)
         }
+
         for batch in batches {
             content.append(number: Int64(batch.seconds))
             content.append(number: batch.revision)
@@ -54,10 +55,12 @@ package struct IncrementalFile: Equatable, Sendable {
                 content += entry.payload.array
             }
         }
+
         var count = compressBound(UInt(content.count))
         var body = [UInt8](repeating: 0, count: Int(count))
         let status = compress2(&body, &count, content, UInt(content.count), 1)
         invariant(status == Z_OK, "zlib: cannot compress an incremental file")
+
         var file = Self.magic
         file.append(number: Self.version)
         file.append(number: UInt64(content.count))
@@ -71,10 +74,12 @@ package struct IncrementalFile: Equatable, Sendable {
         var input = Input(rest: try Self.content(of: file)[...])
         chain = ChainID(number: Int(try input.number(Int64.self)), history: try input.number(UInt64.self))
         var index = try input.number(UInt64.self)
+
         var batches: [ChangeBatch] = []
         repeat {
             let (seconds, revision) = (try input.number(Int64.self), try input.number(Int64.self))
             let (hash, count) = (try input.number(UInt32.self), try input.number(UInt32.self))
+
             var entries: [Entry] = []
             repeat {
                 let term = Term(try input.number(UInt64.self))
@@ -84,6 +89,7 @@ package struct IncrementalFile: Equatable, Sendable {
                 entries.append(Entry(term: term, index: LogIndex(index), kind: kind, payload: payload))
                 index &+= 1
             } while entries.count < count & ~Self.lateBit
+
             batches.append(
                 ChangeBatch(
                     entries: entries, seconds: Int(seconds), revision: revision, stateHash: hash,
@@ -104,11 +110,14 @@ package struct IncrementalFile: Equatable, Sendable {
             throw TransferError("it is not an incremental file")
         }
         guard try trailer.number(UInt32.self) == checksum else { throw damage }
+
         let format = try input.number(UInt32.self)
         guard format == version else { throw TransferError("it has format version \(format), which is not known") }
+
         let length = try input.number(UInt64.self)
         guard length <= bytesMax else { throw oversize }
         guard length <= file.count * ratioMax else { throw damage }
+
         var (content, count) = ([UInt8](repeating: 0, count: Int(length)), UInt(length))
         let status = uncompress(&content, &count, Array(input.rest), UInt(input.rest.count))
         guard status == Z_OK, count == length else { throw damage }

@@ -1,13 +1,13 @@
 import Glibc
 import MartletIOInterfaces
 
-/// The rules of access in a directory that several hosts use, whose users have different numbers.
+/// The access rules in a directory that several hosts share, whose user IDs differ.
 package enum SharedDirectory {
     /// A user and a group, as a file system sees them.
     package struct Account {
         private typealias Exchange = @convention(c) (UInt32) -> UInt32
 
-        // Swift's module of the C library lacks these two.
+        // Swift's Glibc module does not declare these two functions.
         private static let exchangeUser = unsafeBitCast(dlsym(nil, "setfsuid"), to: Exchange.self)
         private static let exchangeGroup = unsafeBitCast(dlsym(nil, "setfsgid"), to: Exchange.self)
 
@@ -19,7 +19,7 @@ package enum SharedDirectory {
             self.group = group
         }
 
-        /// Runs `body` with this account's access to files. It takes root, and affects only the calling thread.
+        /// Runs `body` with this account's access to files. It requires root, and affects only the calling thread.
         package func act<Result, Failure>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
             let groupBefore = Self.exchangeGroup(group)
             let userBefore = Self.exchangeUser(user)
@@ -33,7 +33,7 @@ package enum SharedDirectory {
 
     /// The mode that lets the other hosts read a backup; nil if it stays private, as every file in clear text does.
     ///
-    /// A directory is shared through its group, or with everybody if its server ignores further groups.
+    /// A directory is shared through its group, or with everybody if its file server ignores supplementary groups.
     package static func mode(of name: String, inDirectoryWith directoryMode: UInt32) -> UInt32? {
         guard name.hasSuffix(".age") else { return nil }
         if directoryMode & S_IWOTH != 0 { return 0o644 }
@@ -46,6 +46,7 @@ package enum SharedDirectory {
             var about = stat()
             return stat(path, &about) == 0 ? Account(user: about.st_uid, group: about.st_gid) : nil
         }
+
         guard geteuid() == 0 else { return nil }
         if let found = visible() { return found }
         // Only the owner of the directory may be able to look into it.

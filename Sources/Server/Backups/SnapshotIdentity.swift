@@ -17,7 +17,7 @@ package struct SnapshotIdentity: Sendable {
     /// False if `history` is only the cluster's ID, which every cluster with the same flags has.
     package var isBootstrapped: Bool { bootstrap ?? 0 != 0 }
 
-    /// Reads and checks a whole snapshot, because the founding is at its end.
+    /// Reads and checks a whole snapshot, because the bootstrap ID is at its end.
     final class Scan {
         private let reader = SnapshotReader()
         private var meta: [MetaChange] = []
@@ -43,6 +43,7 @@ package struct SnapshotIdentity: Sendable {
                 guard entry.key.array.starts(with: MetaKeys.alarmPrefix.array),
                     let (kind, member) = MetaKeys.parseAlarm(entry.key), kind == AlarmKind.corrupt.rawValue
                 else { return false }
+
                 let keys = [MetaKeys.member(member), MetaKeys.removed(member)]
                 return member == id || !meta.contains { keys.contains($0.key) }
             }

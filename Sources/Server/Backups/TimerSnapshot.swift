@@ -1,13 +1,13 @@
 import MartletDataTransfer
 import MartletPrimitives
 
-/// Takes the stream of a snapshot for the directory of the package's timer. If the directory is full, it still reads
-/// the stream to its end: the history there says which files may go to make room.
+/// Writes a snapshot stream into the directory of the package's timer. If the directory is full, it still reads the
+/// stream to its end, because the history that is recorded there decides which files may be removed to make room.
 package final class TimerSnapshot: SnapshotTarget {
     /// The name of the file until it is verified.
     package static let uncheckedName = "unchecked"
 
-    /// Set if the file was given up.
+    /// Set if the file was abandoned because the directory is full.
     package private(set) var full: LocationFull?
     private let directory: BackupDirectory
     private let scan = SnapshotIdentity.Scan()

@@ -1,6 +1,6 @@
 import MartletPrimitives
 
-/// New keys, their texts, and short messages.
+/// Creates keys, converts them to and from text, and encrypts short messages.
 extension AgeIdentity {
     /// - Parameter bytes: 32 random bytes.
     package init(bytes: [UInt8]) {
@@ -32,10 +32,11 @@ extension AgeIdentity {
         return message.withUnsafeBytes(writer.seal).array + writer.finish().array
     }
 
-    /// Nil unless the bytes were encrypted for this key, and are whole.
+    /// Returns nil unless the bytes were encrypted for this key, and are intact.
     package func decrypt(_ sealed: [UInt8]) -> [UInt8]? {
-        // The reader would pass clear text on.
+        // `AgeReader` would return unencrypted input as it is.
         guard sealed.starts(with: (Age.versionLine + "\n").utf8) else { return nil }
+
         var unread: Bytes? = Bytes(sealed)
         var message: [UInt8] = []
         do {
@@ -50,6 +51,7 @@ extension AgeIdentity {
         var digits: [UInt32] = stride(from: 0, to: bits.count, by: 5).map { start in
             bits[start..<start + 5].reduce(0) { $0 << 1 | $1 }
         }
+
         let checksum = bech32Checksum(of: digits + [0, 0, 0, 0, 0, 0], prefix: prefix) ^ 1
         for shift: UInt32 in [25, 20, 15, 10, 5, 0] { digits.append(checksum >> shift & 31) }
         return prefix + String(decoding: digits.map { bech32Alphabet[Int($0)] }, as: UTF8.self)

@@ -19,6 +19,7 @@ package struct AgeRecipient: Sendable {
             guard !word.uppercased().hasPrefix(AgeIdentity.prefix) else {
                 throw TransferError("recipient \(position + 1) is a private key: `age-keygen -y` prints its public key")
             }
+
             guard let key = decodeBech32(String(word), prefix: "age1"),
                 (try? Age.multiply(Age.random(Age.keyBytes), key)) != nil
             else {
@@ -43,6 +44,7 @@ package struct AgeIdentity: Sendable {
         guard !path.uppercased().split(whereSeparator: \.isWhitespace).contains(where: { $0.hasPrefix(prefix) }) else {
             throw TransferError("--identity takes the name of a file, not the private key")
         }
+
         var identities: [AgeIdentity] = []
         let lines = try readText(path).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         for (position, line) in lines.map(\.trimmed).enumerated() where !line.isEmpty && !line.hasPrefix("#") {
@@ -53,6 +55,7 @@ package struct AgeIdentity: Sendable {
             }
             identities.append(AgeIdentity(secret: secret))
         }
+
         guard !identities.isEmpty else { throw TransferError("\(path) has no private key") }
         return identities
     }
@@ -64,8 +67,10 @@ func decodeBech32(_ text: String, prefix: String) -> [UInt8]? {
     let digits = text.utf8.dropFirst(prefix.count).map { bech32Alphabet.firstIndex(of: $0) }
     // 52 digits of five bits hold the key, and 6 the checksum.
     guard text.hasPrefix(prefix), digits.count == 58, !digits.contains(nil) else { return nil }
+
     let values: [UInt32] = digits.map { UInt32($0 ?? 0) }
     guard bech32Checksum(of: values, prefix: prefix) == 1 else { return nil }
+
     var (key, group, bits) = ([UInt8](), UInt32(0), UInt32(0))
     for value in values.dropLast(6) {
         group = (group << 5) | value
@@ -86,6 +91,7 @@ func bech32Checksum(of values: [UInt32], prefix: String) -> UInt32 {
     var summed: [UInt32] = name.map { $0 >> 5 }
     summed.append(0)
     summed += name.map { $0 & 31 }
+
     var checksum: UInt32 = 1
     for value in summed + values {
         let top = checksum >> 25

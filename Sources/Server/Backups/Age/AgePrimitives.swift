@@ -45,6 +45,7 @@ enum Age {
             EVP_PKEY_free(other)
             ERR_clear_error()
         }
+
         var (shared, count) = ([UInt8](repeating: 0, count: keyBytes), keyBytes)
         // OpenSSL refuses the points that give only zeros, as age requires.
         guard context != nil, other != nil, EVP_PKEY_derive_init(context) == 1,
@@ -84,6 +85,7 @@ enum Age {
     ) -> [UInt8]? {
         let context = EVP_CIPHER_CTX_new()
         defer { EVP_CIPHER_CTX_free(context) }
+
         var (output, count) = ([UInt8](repeating: 0, count: input.count), Int32(0))
         // A stream cipher writes nothing at its end.
         var rest = [UInt8](repeating: 0, count: tagBytes)

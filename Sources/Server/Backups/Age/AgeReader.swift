@@ -25,8 +25,10 @@ package final class AgeReader {
         if unread.starts(with: Self.armor.utf8) {
             throw TransferError("it is encrypted as text (age --armor): decrypt it with `age -d` first")
         }
+
         guard unread.starts(with: (Age.versionLine + "\n").utf8) else { return }
         guard !identities.isEmpty else { throw TransferError("it is encrypted: name the private key with --identity") }
+
         let fileKey = try readHeader(identities)
         let nonce = Array(try take(Age.fileKeyBytes))
         payloadKey = Age.derive(from: fileKey, salt: nonce, info: "payload")
@@ -38,19 +40,24 @@ package final class AgeReader {
             if unread.isEmpty { return try source() }
             return Bytes(Array(exchange(&unread, with: [])))
         }
+
         if isFinished { return nil }
+
+        // The last chunk has a different nonce, so one more byte must show whether this chunk is the last.
         let sealedBytes = Age.chunkBytes + Age.tagBytes
         try fill(sealedBytes + 1)
         isFinished = unread.count <= sealedBytes
+
         guard let plain = Age.open(try take(sealedBytes), key: payloadKey, counter: counter, isLast: isFinished),
             !plain.isEmpty || counter == 0
         else { throw Self.damage }
+
         counter += 1
         return Bytes(plain)
     }
 
     /// Calls `body` with the path of a file's content: the file itself, or a temporary copy if it is encrypted. The
-    /// copy has no name in any directory, so it ends with the process.
+    /// copy is unlinked if /proc is available, so that it disappears when the process exits.
     ///
     /// - Parameter parent: The directory for the copy; nil for the system's directory for temporary files.
     package static func withContent<Result>(
@@ -61,6 +68,7 @@ package final class AgeReader {
         guard let file = try? files.open(path, .readOnly), (try? file.read(count: 1, at: 0)) != nil else {
             return try body(path)
         }
+
         var offset = 0
         let (reader, directory) = try naming(path) { () -> (AgeReader, TemporaryDirectory?) in
             let reader = try AgeReader(identities: identities) {
@@ -70,13 +78,16 @@ package final class AgeReader {
             }
             return (reader, reader.payloadKey == nil ? nil : try TemporaryDirectory("decrypted", in: parent))
         }
+
         guard let directory else { return try body(path) }
         defer { directory.remove() }
+
         let descriptor = open(directory.path("snapshot"), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw IOError(.create, directory.path("snapshot"), errno: errno) }
         defer { close(descriptor) }
         var copyPath = "/proc/self/fd/\(descriptor)"
         if access(copyPath, W_OK) == 0 { directory.remove() } else { copyPath = directory.path("snapshot") }
+
         let disk = TargetDisk(parentDirectory(of: directory.path))
         try naming(path) {
             let copy = try files.open(copyPath, .readWrite)
@@ -88,6 +99,7 @@ package final class AgeReader {
                 sizeBytes += chunk.count
             }
         }
+
         do { return try body(copyPath) } catch let error as TransferError where error.description.hasPrefix(copyPath) {
             throw TransferError(path + error.description.dropFirst(copyPath.count))
         }
@@ -104,6 +116,7 @@ package final class AgeReader {
             } while header.last != UInt8(ascii: "\n")
             return String(decoding: header[start...].dropLast(), as: UTF8.self)[...]
         }
+
         _ = try line()
         var fileKey: [UInt8]?
         var current = try line()
@@ -115,6 +128,7 @@ package final class AgeReader {
                 part = try line()
                 body += part
             } while part.count == 64
+
             if fileKey == nil, words.count > 1, words[1] == "X25519" {
                 guard words.count == 3, let share = Age.key(words[2]), let wrapped = Age.key(body) else {
                     throw Self.damage
@@ -123,8 +137,11 @@ package final class AgeReader {
             }
             current = try line()
         }
+
         guard current.hasPrefix("--- "), let mac = Age.key(current.dropFirst(4)) else { throw Self.damage }
         guard let fileKey else { throw TransferError("it is encrypted for other keys than those of --identity") }
+
+        // The MAC covers the header up to the three dashes of its last line.
         let covered = Array(header.dropLast(current.count - 2))
         guard Age.mac(of: covered, fileKey: fileKey) == mac else { throw Self.damage }
         return fileKey
@@ -145,7 +162,7 @@ package final class AgeReader {
         while unread.count < count, let chunk = try source() { unread = (Array(unread) + chunk.array)[...] }
     }
 
-    /// Returns fewer bytes at the end of the file.
+    /// Consumes `count` bytes, or fewer at the end of the file.
     private func take(_ count: Int) throws -> ArraySlice<UInt8> {
         try fill(count)
         defer { unread = unread.dropFirst(count) }

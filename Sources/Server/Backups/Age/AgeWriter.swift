@@ -12,6 +12,7 @@ package final class AgeWriter: FileCipher {
     /// - Parameter isLabelled: True to add `AgeRecipient.label` to the header.
     package init(_ recipients: [AgeRecipient], isLabelled: Bool = false) throws {
         let (fileKey, nonce) = (Age.random(Age.fileKeyBytes), Age.random(Age.fileKeyBytes))
+
         var header = Age.versionLine + "\n"
         for recipient in recipients {
             let secret = Age.random(Age.keyBytes)
@@ -20,6 +21,7 @@ package final class AgeWriter: FileCipher {
                 shared: try Age.multiply(secret, recipient.key), share: share, recipient: recipient.key)
             header += "-> X25519 \(Age.text(share))\n\(Age.text(Age.seal(fileKey[...], key: key)))\n"
         }
+
         if isLabelled { header += AgeRecipient.label(of: recipients) }
         header += "---"
         let mac = Age.mac(of: Array(header.utf8), fileKey: fileKey)
@@ -30,12 +32,14 @@ package final class AgeWriter: FileCipher {
     package func seal(_ bytes: UnsafeRawBufferPointer) -> Bytes {
         unsealed.append(contentsOf: bytes)
         var (output, start) = (head.take() ?? [], 0)
-        // A full chunk waits for one more byte, because the last chunk is marked, and only an empty file's is empty.
+        // A full chunk waits for one more byte, because the last chunk is marked as such, and may be empty only in an
+        // empty file.
         while unsealed.count - start > Age.chunkBytes {
             output += Age.seal(unsealed[start..<start + Age.chunkBytes], key: payloadKey, counter: counter)
             start += Age.chunkBytes
             counter += 1
         }
+
         unsealed.removeFirst(start)
         return Bytes(output)
     }

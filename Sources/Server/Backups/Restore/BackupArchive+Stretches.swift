@@ -52,8 +52,8 @@ extension BackupArchive {
         return stretches
     }
 
-    /// Passes on the keys with some prefixes as they were at the start of a stretch, and then their changes in order.
-    /// Returns the revisions that this covers.
+    /// Calls `body` for each key with one of the prefixes as it was at the start of a stretch, and then for their
+    /// changes in order. Returns the revisions that this covers.
     ///
     /// - Parameter limit: The last revision to read; nil for all.
     package func forEachRecord(
@@ -67,11 +67,13 @@ extension BackupArchive {
             let start = isOldest ? replay.store.readableRevisions.lowerBound : revision
             guard start <= limit ?? .max else { return nil }
             try replay.store.forEachRecord(prefixes: prefixes, in: start...min(revision, limit ?? .max), body)
+
             try advance(replay, in: stretch.chain, to: limit.map { .revision($0) } ?? .newest, through: stretch.last) {
                 let moment = replay.moment
                 guard let news = replay.store.tailEvents(after: revision, through: moment.revision, maxBytes: .max)
                 else { throw TransferError("the changes after revision \(revision) cannot be read") }
                 revision = moment.revision
+
                 for changes in news {
                     try changes.visit { event, _ in
                         let deletion = event.isDelete ? changes.main : nil
@@ -86,8 +88,8 @@ extension BackupArchive {
         }
     }
 
-    /// Passes on the keys with some prefixes as they were at a revision of a stretch. Returns the time of that state, if the
-    /// backups have it.
+    /// Calls `body` for each key with one of the prefixes as it was at a revision of a stretch. Returns the time of
+    /// that state, if the backups have it.
     package func forEachKey(
         in stretch: BackupStretch, prefixes: [Bytes], at revision: Int64, warn: (String) -> Void,
         _ body: (KeyRecord) -> Void
@@ -121,6 +123,7 @@ extension BackupArchive {
         while true {
             let scratch = try TemporaryDirectory("undelete", in: scratchParent)
             defer { scratch.remove() }
+
             let replay: Replay
             do { replay = try open(span.snapshots[position], in: scratch) } catch  where position > 0 {
                 warn("\(error); trying the snapshot before it")

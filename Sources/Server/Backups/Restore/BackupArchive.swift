@@ -11,13 +11,13 @@ import MartletSystemIO
 
 /// The backups at a backup location, for reading.
 package final class BackupArchive {
-    /// That many incremental files are read at once, each up to that size.
+    /// The number of incremental files that are read at once. Up to `readAheadBytes` are read of each.
     private static let readAheadCount = 32
     private static let readAheadBytes = 1 << 20
 
-    /// At least one, in the order of `BackupChain.group`.
+    /// There is at least one chain. The order is that of `BackupChain.group`.
     package let chains: [BackupChain]
-    /// The highest revision in any backup at the location, also in chains that were not chosen.
+    /// The highest revision in any backup at the location, including the chains that were not chosen.
     package let newestRevision: Int64
     /// The parent of scratch directories; nil for the system's directory for temporary files.
     package var scratchParent: String?
@@ -26,7 +26,7 @@ package final class BackupArchive {
     package let ends: [UInt64: LogIndex]
     /// See `BackupChoice.checkReplacing`. Leave it empty if the operator has chosen a history.
     package var replacedHistories: [UInt64] = []
-    /// By the names of the files.
+    /// The size of each file in bytes, by its name.
     let sizes: [String: Int]
     private let location: any BackupLocation
     private let identities: [AgeIdentity]
@@ -42,11 +42,13 @@ package final class BackupArchive {
     ) throws {
         self.location = location
         self.identities = identities
+
         let files = try location.files(in: .all).filter { !$0.isPart }
         sizes = Dictionary(files.map { ($0.text, $0.sizeBytes ?? 0) }, uniquingKeysWith: max)
         let listed = files.map(\.name)
         ends = Dictionary(
             listed.compactMap { name in name.history.map { ($0, name.end.index) } }, uniquingKeysWith: max)
+
         let names = EarlierSnapshots(location: location, identities: identities).completing(listed)
         newestRevision = names.map(\.end.revision).max() ?? 0
         chains = BackupChain.group(names).filter { found in
@@ -54,6 +56,7 @@ package final class BackupArchive {
             guard let chain else { return true }
             return found.id.map { $0.description == chain || $0.number == Int(chain) } ?? false
         }
+
         guard !chains.isEmpty else {
             let wanted = [chain.map { "chain \($0)" }, history.map { "history \($0)" }].compactMap { $0 }
             throw TransferError("\(address) has no " + (wanted.isEmpty ? "backups" : wanted.joined(separator: " of ")))
@@ -62,8 +65,8 @@ package final class BackupArchive {
 
     package var histories: [BackupHistory] { BackupHistory.group(chains) }
 
-    /// Throws if a backup is from the future of this machine's clock. A time such as "10m ago" is then no moment of
-    /// the backups.
+    /// Throws if a backup's time is in the future by this machine's clock. A relative time such as "10m ago" would then
+    /// select the wrong moment.
     package func checkClock(now: Int) throws {
         guard let latest = chains.map(\.end).max(by: { $0.seconds < $1.seconds }), latest.seconds > now + 60 else {
             return
@@ -73,16 +76,17 @@ package final class BackupArchive {
                 + "or a revision")
     }
 
-    /// Rebuilds the store of a moment in a nameless file, and passes it to `body` with the title of its chain.
+    /// Rebuilds the store of a moment in an unlinked file, and passes it to `body` with the title of its chain.
     ///
-    /// - Parameter warn: Hears of doubts about the choice, and of a bad snapshot that an older one replaces without loss.
+    /// - Parameter warn: Called for doubts about the choice, and for a bad snapshot that an older one replaces without
+    ///   loss.
     package func withState<Result>(
         at target: BackupTarget, warn: (String) -> Void, _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
         try withState(at: target, doubt: { warn($0.text) }, body)
     }
 
-    /// The same for a caller that decides by the doubts.
+    /// Like `withState(at:warn:_:)`, for a caller that needs the kind of each warning.
     package func withState<Result>(
         at target: BackupTarget, doubt: (RestoreWarning) -> Void,
         _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
@@ -98,9 +102,11 @@ package final class BackupArchive {
         if identities.isEmpty, chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) && !$0.snapshots.isEmpty }) {
             throw TransferError("the backups are encrypted: name the private key with --identity")
         }
+
         let choice = try BackupChoice(target, among: chains)
         if target == .newest { try choice.checkReplacing(replacedHistories) }
         let chain = choice.chain
+
         var problem = "\(chain.title) has no snapshot"
         for (position, snapshot) in choice.snapshots.enumerated() {
             if position > 0 { warn(.badSnapshot, "\(problem); trying the snapshot before it") }
@@ -113,6 +119,8 @@ package final class BackupArchive {
             }
             return try body(saved, moment, chain.title)
         }
+
+        // No snapshot could be restored. The error names the last earlier moment that the backups contain.
         for warning in try choice.warnings(ancestors: []) { warn(.choice, warning) }
         let earlier = choice.history.chains.filter { $0.title != chain.title && $0.end.index <= chain.end.index }
         let ends =
@@ -120,15 +128,18 @@ package final class BackupArchive {
         throw BackupTarget.gap(problem, last: ends.map(\.end).max(by: BackupMoment.precedes))
     }
 
-    /// The replay's key index is released on return, before the caller opens its copy of the store.
+    /// Advances the replay to the target, and returns its state. This is a function of its own so that the replay's key
+    /// index is released before the caller opens its copy of the store.
     private func finish(
         _ replay: Replay, _ choice: BackupChoice, at target: BackupTarget, _ warn: (RestoreWarning.Kind, String) -> Void
     ) throws -> (SavedSnapshot, BackupMoment) {
         for warning in try choice.warnings(ancestors: Ancestor.list(replay.store.meta(Ancestor.metaKey))) {
             warn(.choice, warning)
         }
+
         try advance(replay, in: choice.chain, to: target, certain: choice.certain)
         let lineage = BackupLineage(at: replay.moment.entry) { replay.store.meta($0) }
+
         if let own = replacedHistories.first, let history = lineage.history, !replacedHistories.contains(history) {
             warn(
                 .otherHistory,
@@ -137,6 +148,7 @@ package final class BackupArchive {
                     + "that is another cluster, restore again with the right location or --history. The replaced data "
                     + "is kept")
         }
+
         let files = choice.history.chains.flatMap { $0.snapshots + $0.incrementalFiles }
         let forked = files.filter { lineage.branch.contradicts($0) }
         if let files = Branch.describe(forked) {
@@ -146,10 +158,11 @@ package final class BackupArchive {
                     + "\(choice.chain.title) lacks the changes of the other branch, which has \(files). To restore "
                     + "that branch, choose its chain with --chain, or name its snapshot's file")
         }
+
         return (try replay.finish(named: choice.chain.title, progress: progress), replay.moment)
     }
 
-    /// Restores a snapshot into a nameless file.
+    /// Restores a snapshot into an unlinked file.
     ///
     /// - Parameter scratch: The directory in which the file is made; nil for a new one in `scratchParent`.
     func open(_ snapshot: BackupName, in scratch: TemporaryDirectory? = nil) throws -> Replay {
@@ -184,11 +197,13 @@ package final class BackupArchive {
             if case .revision(let revision) = target, replay.moment.revision >= revision { return true }
             return isPast || replay.moment.index >= last
         }
+
         // An incremental file that cannot be read matters only if no other has its entries.
         var problem: String?
         for (position, name) in chain.incrementalFiles.enumerated()
         where name.end.index > replay.moment.index && !isDone() {
             guard name.first <= replay.moment.index.advanced(by: 1) else { break }
+
             let incremental: IncrementalFile
             do {
                 incremental = try read(
@@ -198,6 +213,7 @@ package final class BackupArchive {
                 continue
             }
             problem = nil
+
             let before = replay.moment
             if case .time = target, name.end.index > certain { try Self.checkOrder(of: incremental, after: before) }
             for batch in incremental.batches where batch.end.index > replay.moment.index && !isDone() {
@@ -206,6 +222,7 @@ package final class BackupArchive {
                     isPast = true
                     break
                 }
+
                 do {
                     try replay.apply(batch) {
                         try onEntry()
@@ -218,19 +235,22 @@ package final class BackupArchive {
             progress("applying changes", 0, nil)
         }
         if isDone() { return }
+
+        // The target was not reached. The error gives the most specific reason that is known.
         if problem == nil, let snapshot = chain.snapshots.last(where: { $0.end.index <= replay.moment.index }),
             chain.standsAlone(snapshot)
         {
             problem = "only snapshots are kept for that period"
         }
+
         let next = (chain.incrementalFiles + chain.snapshots).filter { $0.end.index > replay.moment.index }
             .min { $0.first < $1.first }
         let missing = next.map { BackupChain.missing(after: replay.moment, before: $0) }
         throw BackupTarget.gap(problem ?? missing ?? "\(chain.title) ends early", last: replay.moment)
     }
 
-    /// Throws if the times run backwards inside the incremental file in which a time is looked for. Its name shows only
-    /// the last.
+    /// Throws if the times run backwards inside an incremental file that is searched for a time. The file's name shows
+    /// only its last time.
     private static func checkOrder(of incremental: IncrementalFile, after start: BackupMoment) throws {
         var latest = start.seconds
         for batch in incremental.batches where batch.end.index > start.index {
@@ -260,6 +280,7 @@ package final class BackupArchive {
             readAhead = location.readStarts(
                 of: next.filter { $0.first <= last }.map(\.text), bytes: Self.readAheadBytes)
         }
+
         return try naming(name.text) {
             var start: Bytes? =
                 try readAhead.removeValue(forKey: name.text) ?? location.read(name.text, range: 0..<Self.readAheadBytes)
@@ -268,10 +289,12 @@ package final class BackupArchive {
             if hasMore, try !location.read(name.text, range: limit..<limit + 1).isEmpty {
                 throw IncrementalFile.oversize
             }
+
             let rest = location.chunks(of: name.text, from: Self.readAheadBytes)
             let source = try AgeReader(identities: identities) { try start.take() ?? (hasMore ? rest() : nil) }
             var file: [UInt8] = []
             while let chunk = try source.next() { file += chunk.array }
+
             let incremental = try IncrementalFile(decoding: file)
             guard incremental.name(isEncrypted: name.isEncrypted) == name else {
                 throw TransferError("it is the wrong file: its content does not match its name")

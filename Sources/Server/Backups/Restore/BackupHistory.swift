@@ -7,6 +7,7 @@ extension BackupHistory {
     func newestChain() throws -> BackupChain {
         func rank(_ chain: BackupChain) -> (LogIndex, Int) { (chain.end.index, chain.snapshots.isEmpty ? 0 : 1) }
         let best = chains.reversed().max { rank($0) < rank($1) } ?? chains[0]
+
         let rivals = chains.filter { other in
             guard other.end.index < best.end.index else { return false }
             if let later = other.id, let earlier = best.id, earlier < later { return true }
@@ -29,6 +30,7 @@ extension BackupHistory {
             }
             return last
         }
+
         // The first incremental file has changes from before its end, so a target that no chain precedes may lie in it.
         let cut = chains.first { chain in
             chain.missingStart != nil && order(chain.start) > 0
@@ -38,11 +40,13 @@ extension BackupHistory {
         guard !begun.isEmpty else {
             throw TransferError(cause + "the backups do not reach back that far: the oldest moment is \(start)")
         }
+
         if case .revision(let revision) = target {
             if let single = begun.last(where: { $0.id == nil && $0.end.revision == revision }) { return single }
             let before = begun.filter { !$0.snapshots.isEmpty }.map(\.end).max { $0.revision < $1.revision }
             throw BackupTarget.gap(cause + "no backup has revision \(revision)", last: before)
         }
+
         let chain = try BackupHistory(id: id, chains: begun).newestChain()
         // Incremental files from before the first snapshot of a later chain show that `chain` was no longer the newest
         // state.
@@ -52,6 +56,7 @@ extension BackupHistory {
                 throw BackupTarget.gap(problem, last: chain.end)
             }
         }
+
         if let id = chain.id, let next = chains.first(where: { ($0.id ?? id) > id }),
             next.start.revision != chain.end.revision
         {

@@ -14,7 +14,7 @@ package enum BackupTarget: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - chains: At least one, in the order of `BackupChain.group`.
-    ///   - ancestors: Returns those that a chain's snapshot records.
+    ///   - ancestors: Returns the ancestors that a chain's snapshot records.
     package func chain(
         among chains: [BackupChain], ancestors: (BackupChain) -> [Ancestor] = { _ in [] }
     ) throws -> BackupChain {

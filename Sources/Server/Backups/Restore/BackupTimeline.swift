@@ -9,7 +9,7 @@ struct BackupTimeline {
     /// A longer step backwards shows that a clock was wrong, and not just a little off.
     private static let stepSecondsMax = 60
 
-    /// One for each entry with which a file ends.
+    /// One moment for each entry with which a file ends.
     private let marks: [BackupMoment]
     /// The positions in `marks` without those of a clock that was never set.
     private let dated: [Int]
@@ -21,12 +21,14 @@ struct BackupTimeline {
         func rank(_ mark: BackupMoment) -> (LogIndex, Int) {
             (mark.index, mark.seconds < unsetBelow ? .max : mark.seconds)
         }
+
         var marks: [BackupMoment] = []
         // Later snapshots of the same entry say nothing about when it was made. An unreadable one has no entry.
         for mark in all.sorted(by: { rank($0) < rank($1) }) where mark.index != marks.last?.index || mark.index == .zero
         {
             marks.append(mark)
         }
+
         self.marks = marks
         dated = marks.indices.filter { marks[$0].seconds >= unsetBelow }
         isDoubtful = marks.map { $0.seconds < unsetBelow }
@@ -45,6 +47,7 @@ struct BackupTimeline {
         guard !isClear(between) else {
             return marks[..<between.upperBound].last { $0.seconds <= seconds }?.index ?? .zero
         }
+
         let recorded = dated.prefix { marks[$0].seconds <= seconds }.last
         throw Self.refusal(
             from: marks[before ?? 0], to: marks[after ?? marks.count - 1], recorded: recorded.map { marks[$0] })
@@ -79,14 +82,16 @@ struct BackupTimeline {
         return !isDoubtful[positions].contains(true) && (times.max() ?? 0) - (times.min() ?? 0) <= Self.slackSeconds
     }
 
-    /// The time from the dated mark before this one.
+    /// The seconds from the previous dated mark to this one. They are negative if the clock stepped back.
     private func rise(to position: Int) -> Int { marks[dated[position]].seconds - marks[dated[position - 1]].seconds }
 
-    /// Either the clock was behind from the step until it jumped forwards again, or it was ahead since such a jump.
+    /// Marks the times around a backward step as doubtful. Either the clock was behind from the step until it jumped
+    /// forwards again, or it was ahead since such a jump. Without any jump, all times are doubtful.
     private mutating func doubt(around step: Int) {
         let size = -rise(to: step) - Self.slackSeconds
         let end = (step + 1..<dated.count).first { rise(to: $0) >= size }
         let start = (1..<step).last { rise(to: $0) >= size }
+
         let isOpen = start == nil && end == nil
         for position in (start ?? (isOpen ? 0 : step))..<(end ?? (isOpen ? dated.count : step)) {
             isDoubtful[dated[position]] = true

@@ -9,11 +9,13 @@ struct EarlierSnapshots {
     let location: any BackupLocation
     let identities: [AgeIdentity]
 
-    /// A file that cannot be read keeps its name. It is reported when it is needed.
+    /// Adds the entry and the history to the names that lack them. The name of an unreadable file stays as it is, and
+    /// the error is reported when the file is needed.
     func completing(_ names: [BackupName]) -> [BackupName] {
         var result = names.filter { $0.history != nil }
         let hasNamedHistory = !result.isEmpty
-        // The snapshots of one writer, as long as their entries go on.
+
+        // A run consists of consecutive snapshots of one writer whose entries do not go backwards.
         var runs: [[BackupName]] = []
         for var name in names.filter({ $0.history == nil }).sorted(by: { $0.text < $1.text }) {
             let source = location.chunks(of: name.text, bytes: 128 << 10)
@@ -23,6 +25,7 @@ struct EarlierSnapshots {
                 result.append(name)
                 continue
             }
+
             name.end = header.moment(at: name.end.seconds)
             name.history = header.clusterID
             if let last = runs.last?.last, last.member == name.member, last.history == name.history,
@@ -33,7 +36,8 @@ struct EarlierSnapshots {
                 runs.append([name])
             }
         }
-        // The founding is at the end of a file, so it is read only if there is something to tell apart.
+
+        // The bootstrap ID is at the end of a file, so it is read only if there are histories to tell apart.
         guard runs.count > 1 || hasNamedHistory else { return result + runs.joined() }
         for run in runs {
             let found = run.reversed().lazy.compactMap {

@@ -2,7 +2,7 @@ package import MartletBackupCore
 import MartletMVCC
 import MartletPrimitives
 
-/// What tells one history from another for a person.
+/// The facts by which a person can tell one history from another.
 package struct HistorySummary: Sendable, CustomStringConvertible {
     package let history: BackupHistory
     /// The members in its newest state, or in the last one before a gap; empty if none can be read.
@@ -49,11 +49,13 @@ extension BackupArchive {
         var summary = HistorySummary(history: history)
         let files = history.chains.flatMap { $0.snapshots + $0.incrementalFiles }
         summary.sizeBytes = files.reduce(0) { $0 + (sizes[$1.text] ?? 0) }
+
         let base = BackupChain.newestState(among: files).first
         guard let base, let chain = history.chains.first(where: { $0.snapshots.contains(base) }) else {
             summary.problem = "it has no snapshot"
             return summary
         }
+
         do {
             let replay = try open(base)
             defer { summary.memberNames = replay.memberNames }

@@ -9,7 +9,7 @@ import MartletSnapshots
 import MartletStateMachine
 import MartletSystemIO
 
-/// A store in a nameless file that begins with a snapshot, and applies the entries of its chain like a member.
+/// A store in an unlinked file that begins with a snapshot, and applies the entries of its chain like a member.
 final class Replay {
     /// The size of the store's tail and of its commits. It keeps the memory small.
     private static let commitBytes = 8 << 20
@@ -38,8 +38,9 @@ final class Replay {
         file.isSyncOff = true
         options.tailBytesMax = Self.commitBytes
         let backend = try disk.blaming { try LMDBBackend.open(path: scratch.path("store"), options: file) }
-        // The open file outlives its name, so no decrypted copy stays however the process ends.
+        // The open file outlives its name, so no decrypted copy remains, even after a crash.
         scratch.remove()
+
         let restore = try SnapshotRestore(into: backend)
         var doneBytes = 0
         while let chunk = try reader.next() {
@@ -48,16 +49,19 @@ final class Replay {
             progress("reading the snapshot", doneBytes, nil)
         }
         let header = try disk.blaming { try restore.finish().header }
+
         progress("opening the store", 0, nil)
         let store = try disk.blaming { try Store.open(backend: backend, options: options) }
+
         let history = ChainID.history(clusterID: header.clusterID, bootstrap: StateMachine.bootstrap(in: store) ?? 0)
         let moment = header.moment(at: name.end.seconds)
-        // A chain that began before the cluster's first request does not have the founding in its name.
+        // A chain that began before the cluster's first request is named after the cluster ID alone.
         if let named = BackupName(name.text)?.history,
             ![history, header.clusterID].contains(named) || moment != name.end
         {
             throw TransferError("it is the wrong file: its content does not match its name")
         }
+
         state = try StateMachine(
             store: store, lessor: Lessor(configuration: .init()),
             identity: .init(clusterID: header.clusterID, memberID: header.memberID))
@@ -78,6 +82,7 @@ final class Replay {
                 _ = try state.applyChange(
                     index: entry.index, term: entry.term, kind: entry.kind, payload: entry.payload, now: 0)
             }
+
             moment = BackupMoment(
                 entry: EntryID(term: entry.term, index: entry.index), revision: store.currentRevision,
                 seconds: batch.seconds)
@@ -85,6 +90,7 @@ final class Replay {
                 throw TransferError(
                     "it is the wrong file: after entry \(entry.index) the hash differs from the member's")
             }
+
             if try isDone() { return }
             if store.isTailFull { try persist() }
         }

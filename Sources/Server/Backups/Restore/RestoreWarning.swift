@@ -5,14 +5,14 @@ package struct RestoreWarning: Equatable, Sendable {
         case badSnapshot
         /// The location has other histories or chains that may be meant.
         case choice
-        /// The data to replace are of another history.
+        /// The data to replace belongs to another history.
         case otherHistory
         /// The history has a second branch, whose changes the state lacks.
         case forked
     }
 
     package let kind: Kind
-    /// For people.
+    /// The message for the operator.
     package let text: String
 
     package init(_ kind: Kind, _ text: String) {

@@ -41,16 +41,19 @@ extension Store {
         min(max(1, compactRevision), currentRevision)...currentRevision
     }
 
-    /// Passes on the keys with some prefixes as they were at a revision.
+    /// Calls `body` for each key with one of the prefixes as it was at a revision.
     package func forEachKey(prefixes: [Bytes], at revision: Int64, _ body: (KeyRecord) -> Void) throws {
         for prefix in prefixes { try forEachKey(withPrefix: prefix, at: revision, body) }
     }
 
     private func forEachKey(withPrefix prefix: Bytes, at revision: Int64, _ body: (KeyRecord) -> Void) throws {
         let reader = try makeReader()
+
+        // The range ends at the first key after the prefix. A single zero byte means that it has no end.
         var end = prefix.array
         while end.last == 0xff { end.removeLast() }
         if let last = end.popLast() { end.append(last + 1) } else { end = [0] }
+
         // The plan borrows the bounds.
         try prefix.withUnsafeBytes { key in
             try end.withUnsafeBytes { end in
@@ -68,14 +71,16 @@ extension Store {
         }
     }
 
-    /// Passes on the keys with some prefixes as they were at the first revision, and then their changes in order. The
-    /// revisions must have been persisted, as they are in a store that has just been opened.
+    /// Calls `body` for each key with one of the prefixes as it was at the first revision, and then for their changes
+    /// in order. The revisions must have been persisted, as they are in a store that has just been opened.
     package func forEachRecord(prefixes: [Bytes], in revisions: ClosedRange<Int64>, _ body: (KeyRecord) -> Void) throws
     {
         try forEachKey(prefixes: prefixes, at: revisions.lowerBound, body)
+
         let image = try makeImageReader()
         try image.begin()
         defer { image.end() }
+
         var next = try image.seek(Revision(main: revisions.lowerBound + 1, sub: 0))
         while let stored = next, stored.revision.main <= revisions.upperBound {
             let deletion = stored.isTombstone ? stored.revision.main : nil

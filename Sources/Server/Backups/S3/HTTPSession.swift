@@ -24,7 +24,7 @@ final class HTTPSession {
         var signing: (region: String, key: S3Key)?
     }
 
-    /// An answer, which libcurl's callbacks fill.
+    /// A response, which libcurl's callbacks fill.
     final class Response {
         fileprivate static let bytesMax = 16 << 20
         private static let entities: [Substring: String] = [
@@ -37,9 +37,9 @@ final class HTTPSession {
         private static let fullCodes = ["XMinioAdminBucketQuotaExceeded", "QuotaExceeded"]
 
         fileprivate(set) var body: [UInt8] = []
-        /// By names in lower case.
+        /// The header values, by their names in lower case.
         fileprivate(set) var headers: [String: String] = [:]
-        /// 0 if no whole answer came.
+        /// The HTTP status; 0 if no complete response arrived.
         fileprivate(set) var status = 0
         fileprivate var failure = ""
         fileprivate var request = ""
@@ -62,12 +62,14 @@ final class HTTPSession {
         @discardableResult
         func checked() throws -> Response {
             if isSuccess { return self }
+
             var reasons = status == 0 ? [failure] : ["status \(status)"] + texts(of: "Code") + texts(of: "Message")
             if [301, 307, 400].contains(status),
                 let region = headers["x-amz-bucket-region"] ?? texts(of: "Region").first
             {
                 reasons.append("the bucket's region is \(region)")
             }
+
             let text = "\(request): \(reasons.joined(separator: ": "))"
             if status == 507 || Self.fullCodes.contains(code ?? "") { throw LocationFull(description: text) }
             throw TransferError(text)
@@ -112,12 +114,13 @@ final class HTTPSession {
 
     deinit { martlet_curl_close(session) }
 
-    /// Returns the answer of the last attempt, which may be a failure.
+    /// Returns the response to the last attempt, which may be a failure.
     func send(_ request: Request) -> Response {
         var pauses = Self.retryMilliseconds[...]
         while true {
             let response = perform(request)
             guard response.isPassing, let milliseconds = pauses.popFirst() else { return response }
+
             let asked = response.headers["retry-after"].flatMap { UInt16($0) }.map { Int($0) } ?? 0
             if pause(max(milliseconds, min(asked, Self.retryAfterSecondsMax) * 1000)) { return response }
         }
@@ -139,10 +142,12 @@ final class HTTPSession {
             strings.append(strdup(text))
             return UnsafePointer(strings[strings.count - 1])
         }
+
         let response = Response()
         response.request = "\(asked.method) \(asked.url)"
         let grace = ContinuousClock.now + Self.grace
         response.isCancelled = { [pause] in pause(0) && ContinuousClock.now > grace }
+
         var request = martlet_curl_request()
         (request.method, request.url) = (copy(asked.method), copy(asked.url))
         (request.headers, request.ca_file) = (copy(asked.headers.joined(separator: "\n")), copy(asked.caFile))
@@ -151,6 +156,7 @@ final class HTTPSession {
             request.signing = copy("aws:amz:\(signing.region):s3")
             (request.key_id, request.secret) = (copy(signing.key.id), copy(signing.key.secret))
         }
+
         request.context = Unmanaged.passUnretained(response).toOpaque()
         request.is_cancelled = { Response.at($0).isCancelled() }
         request.on_header = { bytes, _, count, context in
@@ -163,6 +169,7 @@ final class HTTPSession {
             Response.at(context).body.append(contentsOf: UnsafeRawBufferPointer(start: bytes, count: count))
             return Response.at(context).body.count <= Response.bytesMax ? count : 0
         }
+
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(MARTLET_CURL_ERROR_CAPACITY)) { error in
             asked.body.withUnsafeBytes { body in
                 (request.body, request.body_bytes) = (body.baseAddress, body.count)

@@ -23,7 +23,7 @@ final class ParallelReaders {
         }
     }
 
-    /// They keep their connections from one call to the next.
+    /// The shares keep their connections from one call to the next.
     private var shares: [Share] = []
 
     /// See `BackupLocation.readStarts`.
@@ -33,10 +33,12 @@ final class ParallelReaders {
         while shares.count < min(names.count, Self.readerCount), let location = try? open() {
             shares.append(Share(location))
         }
+
         var threads: [pthread_t] = []
         for (number, share) in shares.enumerated() {
             share.names = stride(from: number, to: names.count, by: shares.count).map { names[$0] }
             share.count = count
+
             var thread = pthread_t()
             let result = pthread_create(
                 &thread, nil,
@@ -46,6 +48,7 @@ final class ParallelReaders {
                 }, Unmanaged.passUnretained(share).toOpaque())
             if result == 0 { threads.append(thread) }
         }
+
         for thread in threads { pthread_join(thread, nil) }
         var starts: [String: Bytes] = [:]
         for share in shares { starts.merge(exchange(&share.starts, with: [:])) { first, _ in first } }

@@ -27,6 +27,7 @@ struct S3Bucket: BackupLocation {
         guard let bucket = parts.first, isPlain else {
             throw TransferError("the backup location must be s3://BUCKET/PREFIX with letters, digits and -._~")
         }
+
         var endpoint = settings.s3Endpoint.isEmpty ? settings.amazonURL(of: "s3") : settings.s3Endpoint
         guard let transport = ["https://", "http://"].first(where: { endpoint.hasPrefix($0) }) else {
             throw TransferError("--backup-s3-endpoint must begin with https:// or http://")
@@ -35,6 +36,7 @@ struct S3Bucket: BackupLocation {
         bucketURL =
             settings.s3UsesVirtualHost
             ? "\(transport)\(bucket).\(endpoint.dropFirst(transport.count))" : "\(endpoint)/\(bucket)"
+
         keyPrefix = parts.dropFirst().map { $0 + "/" }.joined()
         self.settings = settings
         self.pause = pause
@@ -49,11 +51,12 @@ struct S3Bucket: BackupLocation {
     }
 
     func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry] {
-        // A bucket may have much else, and only the server writes backups there.
+        // A bucket may contain many other objects. Only the server writes backups there, and always with this prefix.
         let prefix = prefix.isEmpty ? "martlet-" : prefix
         let root = bucketURL + (settings.s3UsesVirtualHost ? "/" : "")
         let all = "list-type=2&prefix=" + HTTPSession.escaped(keyPrefix + prefix)
         func query(after key: String) -> String { "\(all)&start-after=\(HTTPSession.escaped(key))" }
+
         var found: [LocationEntry] = []
         var asked = [start.isEmpty ? all : query(after: keyPrefix + start)]
         while true {
@@ -66,12 +69,14 @@ struct S3Bucket: BackupLocation {
                 found.append(
                     LocationEntry(text: text, sizeBytes: sizes.count == keys.count ? Int(sizes[position]) : nil))
             }
+
             let token = page.texts(of: "NextContinuationToken").first ?? ""
             if token.isEmpty, page.texts(of: "IsTruncated") != ["true"] { return found }
+
             // Amazon's tokens often have a plus, which libcurl 8.14.1 and 8.18.0 sign wrongly. So only a page without
             // keys needs its token.
             let next = keys.last.map(query(after:)) ?? "continuation-token=\(HTTPSession.escaped(token))&\(all)"
-            // A part of the names would pass an old backup off as the newest.
+            // An incomplete listing would pass an old backup off as the newest.
             guard !(keys.isEmpty && token.isEmpty), !asked.contains(next) else {
                 throw TransferError("\(root): the server does not continue its list of objects")
             }
@@ -92,15 +97,18 @@ struct S3Bucket: BackupLocation {
             defer { unsent.removeFirst(min(unsent.count, Self.partBytes)) }
             return Array(unsent.prefix(Self.partBytes))
         }
+
         var part = try nextPart()
         if unsent.isEmpty {
             try send("PUT", url(name), body: part).checked()
             return
         }
+
         guard let id = try send("POST", url(name) + "?uploads=").checked().texts(of: "UploadId").first else {
             throw TransferError("\(url(name)): the server has not begun an upload")
         }
         let upload = "uploadId=" + HTTPSession.escaped(id)
+
         var parts: [String] = []
         // False when the server may still be joining the parts.
         var isFailureCertain = true
@@ -112,10 +120,11 @@ struct S3Bucket: BackupLocation {
                 parts.append("<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>")
                 part = try nextPart()
             }
+
             let list = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
             let response = try send("POST", "\(url(name))?\(upload)", body: list, stallSeconds: Self.completionSeconds)
             isFailureCertain = response.status != 0
-            // That is the answer to a repetition, if the first attempt has succeeded. The read-back decides.
+            // A retry gets NoSuchUpload if the first attempt has succeeded. The read-back shows whether it has.
             if response.code != "NoSuchUpload" { try response.checked() }
         } catch {
             if isFailureCertain { _ = try? send("DELETE", "\(url(name))?\(upload)") }
@@ -126,6 +135,7 @@ struct S3Bucket: BackupLocation {
     func read(_ name: String, range: Range<Int>) throws -> Bytes {
         let response = try send("GET", url(name), headers: ["range: bytes=\(range.lowerBound)-\(range.upperBound - 1)"])
         if response.status == 416 { return Bytes() }
+
         // A server may ignore the range, and send the whole object.
         let start =
             try response.checked().status == 200 && response.headers["content-range"] == nil ? range.lowerBound : 0
@@ -139,7 +149,7 @@ struct S3Bucket: BackupLocation {
 
     private func url(_ name: String) -> String { "\(bucketURL)/\(keyPrefix)\(name)" }
 
-    /// Sends a signed request. The answer may be a failure.
+    /// Sends a signed request. The response may be a failure.
     private func send(
         _ method: String, _ url: String, headers: [String] = [], body: [UInt8] = [], stallSeconds: Int = 30
     ) throws -> HTTPSession.Response {
@@ -147,6 +157,7 @@ struct S3Bucket: BackupLocation {
         headers.append("content-type: application/octet-stream")
         // A bucket with Object Lock refuses data without a checksum, and this is the one that all servers know.
         if method == "PUT", let sum = Self.md5(body) { headers.append("content-md5: " + sum) }
+
         func attempt() throws -> HTTPSession.Response {
             let key = try credentials.key(using: session)
             return session.send(
@@ -156,6 +167,7 @@ struct S3Bucket: BackupLocation {
                     body: body, caFile: settings.s3CAFile, stallSeconds: stallSeconds, signing: (settings.s3Region, key)
                 ))
         }
+
         let response = try attempt()
         let isKeyOver = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"].contains(response.code ?? "")
         return isKeyOver && credentials.forgetTemporary() ? try attempt() : response

@@ -51,6 +51,7 @@ final class S3Credentials {
         case .file(let path, let profile): return try Self.key(in: path, profile: profile)
         case .webIdentity(let tokenFile, let role):
             if let temporary, UTCTime.now < temporary.expirySeconds - Self.renewalSeconds { return temporary.key }
+
             do {
                 let renewed = try assume(role, token: try readText(tokenFile).trimmed, session)
                 temporary = renewed
@@ -73,11 +74,13 @@ final class S3Credentials {
             ("Action", "AssumeRoleWithWebIdentity"), ("Version", "2011-06-15"), ("RoleArn", role),
             ("RoleSessionName", Self.variable("AWS_ROLE_SESSION_NAME") ?? "martlet"), ("WebIdentityToken", token),
         ]
+
         let own = Self.variable("AWS_ENDPOINT_URL_STS")
         var request = HTTPSession.Request(method: "POST", url: own ?? settings.amazonURL(of: "sts"))
         request.headers = ["content-type: application/x-www-form-urlencoded"]
         request.body = Array(fields.map { "\($0.0)=\(HTTPSession.escaped($0.1))" }.joined(separator: "&").utf8)
         if own != nil { request.caFile = settings.s3CAFile }
+
         let response = try session.send(request).checked()
         func text(_ name: String) -> String? { response.texts(of: name).first?.trimmed }
         guard let id = text("AccessKeyId"), let secret = text("SecretAccessKey"),
@@ -100,6 +103,7 @@ final class S3Credentials {
                 values[line[..<sign].trimmed.lowercased()] = value.map { String($0) }
             }
         }
+
         guard let id = values["aws_access_key_id"], let secret = values["aws_secret_access_key"] else {
             throw TransferError("\(path) has no aws_access_key_id and aws_secret_access_key under [\(profile)]")
         }
@@ -111,15 +115,17 @@ final class S3Credentials {
     }
 }
 
-/// Reads a small text that a person may have saved, in UTF-8 or, after its mark, in UTF-16. The file may be a pipe.
+/// Reads a small text file in UTF-8, or in UTF-16 if it has the little-endian byte order mark. The file may be a pipe.
 func readText(_ path: String) throws -> String {
     let bytesMax = 1 << 20
     guard let file = fopen(path, "re") else { throw IOError(.open, path, errno: errno) }
     defer { fclose(file) }
+
     var bytes = [UInt8](repeating: 0, count: bytesMax)
     let count = Int(fread(&bytes, 1, bytesMax, file))
     guard ferror(file) == 0 else { throw IOError(.read, path, errno: errno) }
     bytes.removeLast(bytesMax - count)
+
     guard bytes.starts(with: [0xff, 0xfe]) else {
         return String(decoding: bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0), as: UTF8.self)
     }
