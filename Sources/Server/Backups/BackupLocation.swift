@@ -62,7 +62,8 @@ extension BackupLocation {
 
     /// Returns a function that reads the next chunk of a file, and nil at its end.
     func chunks(of name: String, from start: Int = 0, bytes count: Int = 4 << 20) -> () throws -> Bytes? {
-        var (offset, isAtEnd) = (start, false)
+        var offset = start
+        var isAtEnd = false
         return {
             if isAtEnd { return nil }
             let chunk = try self.read(name, range: offset..<offset + count)
@@ -190,8 +191,8 @@ struct BackupDirectory: BackupLocation {
     /// The space that backups must leave free; 0 if they are not on the store's disk.
     private var reserveBytes: Int {
         func device(_ path: String) -> dev_t? {
-            var about = stat()
-            return stat(path, &about) == 0 ? about.st_dev : nil
+            var status = stat()
+            return stat(path, &status) == 0 ? status.st_dev : nil
         }
 
         var disk = statvfs()
@@ -205,15 +206,15 @@ struct BackupDirectory: BackupLocation {
     func explaining<Result>(_ body: () throws -> Result) throws -> Result {
         do { return try body() } catch {
             let cause = error as? IOError
-            if cause?.errno == EROFS || (access(path, W_OK) != 0 && errno == EROFS) {
+            let isReadOnly = cause?.errno == EROFS || (access(path, W_OK) != 0 && errno == EROFS)
+            if isReadOnly {
                 throw TransferError(
                     "\(error). Under systemd, create the directory for the user martlet, add ReadWritePaths=\(path) to "
                         + "[Service] with `systemctl edit martlet`, and restart the member")
             }
 
-            guard cause?.isNoSpace == true || (try? files.freeBytes(path)) ?? .max < Self.roomBytesMin else {
-                throw error
-            }
+            let isFull = cause?.isNoSpace == true || (try? files.freeBytes(path)) ?? .max < Self.roomBytesMin
+            guard isFull else { throw error }
             throw LocationFull(description: "\(error)")
         }
     }

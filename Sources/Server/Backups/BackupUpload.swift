@@ -59,8 +59,10 @@ package final class BackupUpload {
     package static func verify(
         _ receipt: BackupReceipt, at location: any BackupLocation, eachChunk: () throws -> Void = {}
     ) throws {
-        let (name, sizeBytes) = (receipt.name, receipt.sizeBytes)
-        let (next, digest) = (location.chunks(of: name.text), Digest(.sha256))
+        let name = receipt.name
+        let sizeBytes = receipt.sizeBytes
+        let next = location.chunks(of: name.text)
+        let digest = Digest(.sha256)
         var count = 0
 
         do {

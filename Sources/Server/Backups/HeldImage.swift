@@ -26,7 +26,9 @@ package final class HeldImage {
         let head = try stream.nextChunk() ?? Bytes()
         header = try SnapshotHeader(head)
 
-        (self.store, self.stream, self.head) = (store, stream, head)
+        self.store = store
+        self.stream = stream
+        self.head = head
         deadlineNanoseconds = SystemClock().now() + UInt64(secondsMax) * 1_000_000_000
         let fileBytes = store.backendSizes.fileBytes
         fileBytesMax = fileBytes + max(fileBytes / 2, growthBytesMin)

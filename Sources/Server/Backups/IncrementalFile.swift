@@ -77,8 +77,10 @@ package struct IncrementalFile: Equatable, Sendable {
 
         var batches: [ChangeBatch] = []
         repeat {
-            let (seconds, revision) = (try input.number(Int64.self), try input.number(Int64.self))
-            let (hash, count) = (try input.number(UInt32.self), try input.number(UInt32.self))
+            let seconds = try input.number(Int64.self)
+            let revision = try input.number(Int64.self)
+            let hash = try input.number(UInt32.self)
+            let count = try input.number(UInt32.self)
 
             var entries: [Entry] = []
             repeat {
@@ -104,7 +106,8 @@ package struct IncrementalFile: Equatable, Sendable {
     private static var damage: TransferError { TransferError("it is truncated or damaged") }
 
     private static func content(of file: [UInt8]) throws -> [UInt8] {
-        var (input, trailer) = (Input(rest: file.dropLast(4)), Input(rest: file.suffix(4)))
+        var input = Input(rest: file.dropLast(4))
+        var trailer = Input(rest: file.suffix(4))
         let checksum = input.rest.withUnsafeBytes { CRC32C.checksum($0) }
         guard try input.bytes(magic.count).elementsEqual(magic) else {
             throw TransferError("it is not an incremental file")
@@ -118,7 +121,8 @@ package struct IncrementalFile: Equatable, Sendable {
         guard length <= bytesMax else { throw oversize }
         guard length <= file.count * ratioMax else { throw damage }
 
-        var (content, count) = ([UInt8](repeating: 0, count: Int(length)), UInt(length))
+        var content = [UInt8](repeating: 0, count: Int(length))
+        var count = UInt(length)
         let status = uncompress(&content, &count, Array(input.rest), UInt(input.rest.count))
         guard status == Z_OK, count == length else { throw damage }
         return content

@@ -43,8 +43,8 @@ package enum SharedDirectory {
     /// The owner of a file or a directory. Nil if it is unknown, or if this process cannot act for another.
     package static func owner(of path: String) -> Account? {
         func visible() -> Account? {
-            var about = stat()
-            return stat(path, &about) == 0 ? Account(user: about.st_uid, group: about.st_gid) : nil
+            var status = stat()
+            return stat(path, &status) == 0 ? Account(user: status.st_uid, group: status.st_gid) : nil
         }
 
         guard geteuid() == 0 else { return nil }

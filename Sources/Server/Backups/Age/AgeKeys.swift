@@ -71,7 +71,9 @@ func decodeBech32(_ text: String, prefix: String) -> [UInt8]? {
     let values: [UInt32] = digits.map { UInt32($0 ?? 0) }
     guard bech32Checksum(of: values, prefix: prefix) == 1 else { return nil }
 
-    var (key, group, bits) = ([UInt8](), UInt32(0), UInt32(0))
+    var key = [UInt8]()
+    var group = UInt32(0)
+    var bits = UInt32(0)
     for value in values.dropLast(6) {
         group = (group << 5) | value
         bits += 5

@@ -46,7 +46,8 @@ enum Age {
             ERR_clear_error()
         }
 
-        var (shared, count) = ([UInt8](repeating: 0, count: keyBytes), keyBytes)
+        var shared = [UInt8](repeating: 0, count: keyBytes)
+        var count = keyBytes
         // OpenSSL refuses the points that give only zeros, as age requires.
         guard context != nil, other != nil, EVP_PKEY_derive_init(context) == 1,
             EVP_PKEY_derive_set_peer(context, other) == 1, EVP_PKEY_derive(context, &shared, &count) == 1
@@ -86,7 +87,8 @@ enum Age {
         let context = EVP_CIPHER_CTX_new()
         defer { EVP_CIPHER_CTX_free(context) }
 
-        var (output, count) = ([UInt8](repeating: 0, count: input.count), Int32(0))
+        var output = [UInt8](repeating: 0, count: input.count)
+        var count = Int32(0)
         // A stream cipher writes nothing at its end.
         var rest = [UInt8](repeating: 0, count: tagBytes)
         guard EVP_CipherInit_ex(context, EVP_chacha20_poly1305(), nil, key, nonce, isSealing ? 1 : 0) == 1,

@@ -123,7 +123,8 @@ package final class AgeReader {
         while current.hasPrefix("-> ") {
             let words = current.split(separator: " ")
             // The body of a stanza ends with a line that is not full.
-            var (body, part): (Substring, Substring) = ("", "")
+            var body: Substring = ""
+            var part: Substring = ""
             repeat {
                 part = try line()
                 body += part

@@ -11,7 +11,8 @@ package final class AgeWriter: FileCipher {
 
     /// - Parameter isLabelled: True to add `AgeRecipient.label` to the header.
     package init(_ recipients: [AgeRecipient], isLabelled: Bool = false) throws {
-        let (fileKey, nonce) = (Age.random(Age.fileKeyBytes), Age.random(Age.fileKeyBytes))
+        let fileKey = Age.random(Age.fileKeyBytes)
+        let nonce = Age.random(Age.fileKeyBytes)
 
         var header = Age.versionLine + "\n"
         for recipient in recipients {
@@ -31,7 +32,8 @@ package final class AgeWriter: FileCipher {
 
     package func seal(_ bytes: UnsafeRawBufferPointer) -> Bytes {
         unsealed.append(contentsOf: bytes)
-        var (output, start) = (head.take() ?? [], 0)
+        var output = head.take() ?? []
+        var start = 0
         // A full chunk waits for one more byte, because the last chunk is marked as such, and may be empty only in an
         // empty file.
         while unsealed.count - start > Age.chunkBytes {

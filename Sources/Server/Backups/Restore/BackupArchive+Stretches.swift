@@ -70,11 +70,12 @@ extension BackupArchive {
 
             try advance(replay, in: stretch.chain, to: limit.map { .revision($0) } ?? .newest, through: stretch.last) {
                 let moment = replay.moment
-                guard let news = replay.store.tailEvents(after: revision, through: moment.revision, maxBytes: .max)
+                guard
+                    let newChanges = replay.store.tailEvents(after: revision, through: moment.revision, maxBytes: .max)
                 else { throw TransferError("the changes after revision \(revision) cannot be read") }
                 revision = moment.revision
 
-                for changes in news {
+                for changes in newChanges {
                     try changes.visit { event, _ in
                         let deletion = event.isDelete ? changes.main : nil
                         var record = try event.withRecord { try KeyRecord($0, deletedAt: deletion, prefixes: prefixes) }

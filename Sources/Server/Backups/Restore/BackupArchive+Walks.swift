@@ -74,7 +74,8 @@ extension BackupArchive {
 
                 try advance(replay, in: chain, to: .newest, through: head) {
                     let moment = replay.moment
-                    let news = replay.store.tailEvents(after: revision, through: moment.revision, maxBytes: .max) ?? []
+                    let newChanges =
+                        replay.store.tailEvents(after: revision, through: moment.revision, maxBytes: .max) ?? []
                     revision = moment.revision
 
                     // After the first change that may be as new as `since`, all entries are included, whatever their
@@ -85,9 +86,10 @@ extension BackupArchive {
                     hasBegun = hasBegun || moment.seconds >= since || isBehind || !start.isClear
                     guard hasBegun else { return }
 
-                    for event in news.flatMap(\.events) where event.withKey({ $0.starts(with: prefix) }) {
+                    for event in newChanges.flatMap(\.events) where event.withKey({ $0.starts(with: prefix) }) {
                         let version = try event.withRecord { try KeyValueView(decoding: $0).version }
-                        let kind: KeyChange.Kind = event.isDelete ? .deleted : version == 1 ? .created : .changed
+                        let putKind: KeyChange.Kind = version == 1 ? .created : .changed
+                        let kind = event.isDelete ? .deleted : putKind
                         let key = event.withKey { Bytes(copying: $0) }
                         body(KeyChange(moment: moment, earliestSeconds: replay.earliestSeconds, kind: kind, key: key))
                     }

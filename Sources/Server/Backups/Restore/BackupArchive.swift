@@ -99,7 +99,8 @@ package final class BackupArchive {
         _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
         // Without the key, the revisions of earlier releases' snapshots are unknown.
-        if identities.isEmpty, chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) && !$0.snapshots.isEmpty }) {
+        let isAllEncrypted = chains.allSatisfy { $0.snapshots.allSatisfy(\.isEncrypted) && !$0.snapshots.isEmpty }
+        if identities.isEmpty, isAllEncrypted {
             throw TransferError("the backups are encrypted: name the private key with --identity")
         }
 

@@ -51,7 +51,8 @@ package struct BackupChoice {
         let end = chain.end
         baseless = chains.filter { other in
             guard skipsBaseless, other.snapshots.isEmpty else { return false }
-            return other.history == id && other.end.index > end.index || other.end.seconds > end.seconds
+            let hasLaterEntries = other.history == id && other.end.index > end.index
+            return hasLaterEntries || other.end.seconds > end.seconds
         }
     }
 

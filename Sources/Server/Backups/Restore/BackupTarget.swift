@@ -27,9 +27,14 @@ package enum BackupTarget: Equatable, Sendable {
     func compare(_ moment: BackupMoment) -> Int {
         switch self {
         case .newest: -1
-        case .revision(let revision): moment.revision == revision ? 0 : moment.revision < revision ? -1 : 1
-        case .time(let seconds): moment.seconds == seconds ? 0 : moment.seconds < seconds ? -1 : 1
+        case .revision(let revision): Self.compare(moment.revision, with: revision)
+        case .time(let seconds): Self.compare(moment.seconds, with: seconds)
         }
+    }
+
+    private static func compare<Value: Comparable>(_ value: Value, with target: Value) -> Int {
+        if value == target { return 0 }
+        return value < target ? -1 : 1
     }
 
     static func gap(_ problem: String, last: BackupMoment?) -> TransferError {

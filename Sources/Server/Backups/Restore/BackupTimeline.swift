@@ -92,8 +92,9 @@ struct BackupTimeline {
         let end = (step + 1..<dated.count).first { rise(to: $0) >= size }
         let start = (1..<step).last { rise(to: $0) >= size }
 
-        let isOpen = start == nil && end == nil
-        for position in (start ?? (isOpen ? 0 : step))..<(end ?? (isOpen ? dated.count : step)) {
+        let hasNoJump = start == nil && end == nil
+        let doubtful = hasNoJump ? 0..<dated.count : (start ?? step)..<(end ?? step)
+        for position in doubtful {
             isDoubtful[dated[position]] = true
         }
     }

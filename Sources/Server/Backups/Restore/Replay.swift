@@ -34,7 +34,8 @@ final class Replay {
         _ name: BackupName, from reader: AgeReader, in scratch: TemporaryDirectory, on disk: TargetDisk,
         progress: TransferProgress
     ) throws {
-        var (file, options) = (LMDBOptions(), StoreOptions())
+        var file = LMDBOptions()
+        var options = StoreOptions()
         file.isSyncOff = true
         options.tailBytesMax = Self.commitBytes
         let backend = try disk.blaming { try LMDBBackend.open(path: scratch.path("store"), options: file) }
@@ -65,7 +66,9 @@ final class Replay {
         state = try StateMachine(
             store: store, lessor: Lessor(configuration: .init()),
             identity: .init(clusterID: header.clusterID, memberID: header.memberID))
-        (self.backend, self.header, self.moment) = (backend, header, moment)
+        self.backend = backend
+        self.header = header
+        self.moment = moment
         earliestSeconds = moment.seconds
         self.disk = disk
     }

@@ -31,7 +31,9 @@ final class HTTPSession {
             "amp": "&", "lt": "<", "gt": ">", "quot": "\"", "apos": "'",
         ]
         /// Errors with a status below 500 after which Amazon advises to try again.
-        private static let passingCodes = ["RequestTimeout", "OperationAborted", "BadDigest", "IDPCommunicationError"]
+        private static let retryableCodes = [
+            "RequestTimeout", "OperationAborted", "BadDigest", "IDPCommunicationError",
+        ]
 
         /// The errors of MinIO and Ceph for a bucket without room. Others have the status 507.
         private static let fullCodes = ["XMinioAdminBucketQuotaExceeded", "QuotaExceeded"]
@@ -52,10 +54,12 @@ final class HTTPSession {
 
         private var isSuccess: Bool { (200..<300).contains(status) && code == nil }
 
-        fileprivate var isPassing: Bool {
-            !isSuccess
-                && (!(300..<500).contains(status) || [408, 429].contains(status)
-                    || Self.passingCodes.contains(code ?? ""))
+        fileprivate var isRetryable: Bool {
+            if isSuccess { return false }
+
+            let isRejected = (300..<500).contains(status)
+            let isTimeoutOrThrottled = [408, 429].contains(status)
+            return !isRejected || isTimeoutOrThrottled || Self.retryableCodes.contains(code ?? "")
         }
 
         /// Throws unless the request has succeeded.
@@ -119,10 +123,10 @@ final class HTTPSession {
         var pauses = Self.retryMilliseconds[...]
         while true {
             let response = perform(request)
-            guard response.isPassing, let milliseconds = pauses.popFirst() else { return response }
+            guard response.isRetryable, let milliseconds = pauses.popFirst() else { return response }
 
-            let asked = response.headers["retry-after"].flatMap { UInt16($0) }.map { Int($0) } ?? 0
-            if pause(max(milliseconds, min(asked, Self.retryAfterSecondsMax) * 1000)) { return response }
+            let retryAfterSeconds = response.headers["retry-after"].flatMap { UInt16($0) }.map { Int($0) } ?? 0
+            if pause(max(milliseconds, min(retryAfterSeconds, Self.retryAfterSecondsMax) * 1000)) { return response }
         }
     }
 
@@ -130,7 +134,8 @@ final class HTTPSession {
     static func escaped(_ text: String) -> String {
         text.utf8.map { byte in
             let character = Character(Unicode.Scalar(byte))
-            let isPlain = character.isASCII && (character.isLetter || character.isNumber) || "-._~".utf8.contains(byte)
+            let isAlphanumeric = character.isASCII && (character.isLetter || character.isNumber)
+            let isPlain = isAlphanumeric || "-._~".utf8.contains(byte)
             return isPlain ? String(character) : "%" + byte.hex(width: 2).uppercased()
         }.joined()
     }
@@ -149,12 +154,15 @@ final class HTTPSession {
         response.isCancelled = { [pause] in pause(0) && ContinuousClock.now > grace }
 
         var request = martlet_curl_request()
-        (request.method, request.url) = (copy(asked.method), copy(asked.url))
-        (request.headers, request.ca_file) = (copy(asked.headers.joined(separator: "\n")), copy(asked.caFile))
+        request.method = copy(asked.method)
+        request.url = copy(asked.url)
+        request.headers = copy(asked.headers.joined(separator: "\n"))
+        request.ca_file = copy(asked.caFile)
         request.stall_seconds = asked.stallSeconds
         if let signing = asked.signing {
             request.signing = copy("aws:amz:\(signing.region):s3")
-            (request.key_id, request.secret) = (copy(signing.key.id), copy(signing.key.secret))
+            request.key_id = copy(signing.key.id)
+            request.secret = copy(signing.key.secret)
         }
 
         request.context = Unmanaged.passUnretained(response).toOpaque()
@@ -172,7 +180,8 @@ final class HTTPSession {
 
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(MARTLET_CURL_ERROR_CAPACITY)) { error in
             asked.body.withUnsafeBytes { body in
-                (request.body, request.body_bytes) = (body.baseAddress, body.count)
+                request.body = body.baseAddress
+                request.body_bytes = body.count
                 response.status = martlet_curl_perform(session, &request, error.baseAddress)
             }
             response.failure = String(cString: error.baseAddress!)

@@ -77,7 +77,8 @@ struct S3Bucket: BackupLocation {
             // keys needs its token.
             let next = keys.last.map(query(after:)) ?? "continuation-token=\(HTTPSession.escaped(token))&\(all)"
             // An incomplete listing would pass an old backup off as the newest.
-            guard !(keys.isEmpty && token.isEmpty), !asked.contains(next) else {
+            let canContinue = !keys.isEmpty || !token.isEmpty
+            guard canContinue, !asked.contains(next) else {
                 throw TransferError("\(root): the server does not continue its list of objects")
             }
             asked.append(next)
@@ -89,7 +90,8 @@ struct S3Bucket: BackupLocation {
     }
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
-        var (unsent, isAtEnd) = ([UInt8](), false)
+        var unsent = [UInt8]()
+        var isAtEnd = false
         func nextPart() throws -> [UInt8] {
             while !isAtEnd, unsent.count <= Self.partBytes {
                 if let chunk = try next() { unsent += chunk.array } else { isAtEnd = true }
@@ -137,8 +139,8 @@ struct S3Bucket: BackupLocation {
         if response.status == 416 { return Bytes() }
 
         // A server may ignore the range, and send the whole object.
-        let start =
-            try response.checked().status == 200 && response.headers["content-range"] == nil ? range.lowerBound : 0
+        let isWholeObject = try response.checked().status == 200 && response.headers["content-range"] == nil
+        let start = isWholeObject ? range.lowerBound : 0
         return Bytes(Array(response.body.dropFirst(start).prefix(range.count)))
     }
 
@@ -169,8 +171,8 @@ struct S3Bucket: BackupLocation {
         }
 
         let response = try attempt()
-        let isKeyOver = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"].contains(response.code ?? "")
-        return isKeyOver && credentials.forgetTemporary() ? try attempt() : response
+        let isKeyRejected = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"].contains(response.code ?? "")
+        return isKeyRejected && credentials.forgetTemporary() ? try attempt() : response
     }
 
     /// Nil if OpenSSL is configured without MD5.

@@ -75,11 +75,11 @@ final class S3Credentials {
             ("RoleSessionName", Self.variable("AWS_ROLE_SESSION_NAME") ?? "martlet"), ("WebIdentityToken", token),
         ]
 
-        let own = Self.variable("AWS_ENDPOINT_URL_STS")
-        var request = HTTPSession.Request(method: "POST", url: own ?? settings.amazonURL(of: "sts"))
+        let customEndpoint = Self.variable("AWS_ENDPOINT_URL_STS")
+        var request = HTTPSession.Request(method: "POST", url: customEndpoint ?? settings.amazonURL(of: "sts"))
         request.headers = ["content-type: application/x-www-form-urlencoded"]
         request.body = Array(fields.map { "\($0.0)=\(HTTPSession.escaped($0.1))" }.joined(separator: "&").utf8)
-        if own != nil { request.caFile = settings.s3CAFile }
+        if customEndpoint != nil { request.caFile = settings.s3CAFile }
 
         let response = try session.send(request).checked()
         func text(_ name: String) -> String? { response.texts(of: name).first?.trimmed }
