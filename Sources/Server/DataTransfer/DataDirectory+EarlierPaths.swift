@@ -4,51 +4,60 @@ import MartletMemberCore
 import MartletPrimitives
 import MartletSystemIO
 
-/// Keeps `store/data.mdb`, `store/damaged` and `wal` working, as links into `member`. They hold no data, so whatever
-/// replaces or removes `member` does the same to them. `member` itself contains no link, and any tool can copy it.
+/// Keeps the paths of versions 0.1 and 0.2 (`store/data.mdb`, `store/damaged` and `wal`) working, as symlinks into
+/// `member`. They hold no data, so replacing or removing `member` affects them too. The symlinks are outside `member`,
+/// so any tool can copy that directory.
 extension DataDirectory {
     private static let linkToLog = "member/wal"
     private static let explanation: Bytes = "The member's data are in ../member. This folder holds only links.\n"
 
-    /// Tells a directory of links, even after a copy has followed them, from the directory of an earlier version.
+    /// This file tells a directory of symlinks from the directory of an earlier version, even if a copy has followed
+    /// the symlinks.
     private var explanationPath: String { layout.earlierSnap + "/README" }
 
     var hasLinkToLog: Bool { files.linkTarget(layout.earlierLog) == Self.linkToLog }
 
-    /// Creates the links that are missing. On a full disk the next start tries again.
+    /// Creates the symlinks that are missing. On a full disk the next start tries again.
     package func linkEarlierPaths() {
         try? steps.createDirectory(layout.earlierSnap)
         try? steps.create(explanationPath, Self.explanation)
-        // From a directory that is itself a link, `..` leads elsewhere.
+
+        // From a directory that is itself a symlink, `..` leads elsewhere.
         let isLink = files.linkTarget(layout.earlierSnap) != nil
         let snap = isLink ? files.resolved(layout.directory) + "/member/snap" : "../member/snap"
         try? steps.link(layout.earlierStore, to: "\(snap)/\(SnapshotInstall.storeFileName)")
+
         if (try? files.exists(layout.damageMarker)) == true {
             try? steps.link(layout.earlierDamageMarker, to: snap + "/damaged")
         } else {
             try? steps.remove(layout.earlierDamageMarker)
         }
+
         if !hasSeparateLog { try? steps.link(layout.earlierLog, to: Self.linkToLog) }
     }
 
-    /// Removes the links from a directory that belongs to etcd. Earlier versions then accept it as etcd's.
+    /// Removes the symlinks from a directory that belongs to etcd. Earlier versions then accept it as etcd's.
     func unlinkEarlierPaths() throws {
         for path in [layout.earlierStore, layout.earlierDamageMarker] where try files.kind(of: path) == .link {
             try steps.remove(path)
         }
+
         if try files.isDirectory(layout.earlierSnap) { try steps.remove(explanationPath) }
         try steps.removeIfEmpty(layout.earlierSnap)
-        // etcd's flags may name the link.
+
+        // With `--wal-dir`, the symlink stays, because etcd's flag may name it.
         if hasLinkToLog, logFlag.isEmpty { try steps.remove(layout.earlierLog) }
     }
 
-    /// Throws if the directory has the links, but neither `member` nor the lock's file. A script has then archived the
-    /// earlier paths, which hold no data. A member that was wiped by removing `member` still has the lock's file.
+    /// Throws if the directory contains the symlinks, but neither `member` nor the lock file. A script has then
+    /// archived only the earlier paths, which hold no data. A member that was wiped by removing `member` still has its
+    /// lock file.
     func refuseBareLinks() throws(IOError) {
         guard try files.kind(of: layout.lock) == nil, try files.kind(of: layout.member) == nil,
             hasLinkToLog || files.linkTarget(layout.earlierStore)?.hasSuffix("member/snap/db") == true,
             try !files.isReachable(layout.earlierStore)
         else { return }
+
         throw IOError(
             .exists, layout.member, errno: ENOENT,
             detail:
@@ -61,6 +70,7 @@ extension DataDirectory {
     func holdsEarlierLayout() throws -> Bool {
         guard try files.isReachable(layout.earlierStore), try !files.isReachable(layout.store) else { return false }
         if try files.kind(of: layout.member) == .file { return true }
+
         // With `--wal-dir DATA/member/wal`, these versions have their log in `member`.
         if try holdsLog(layout.defaultLog), logFlag.isEmpty || hasSeparateLog || !holdsLogOfMartlet { return false }
         return try !files.exists(explanationPath)
@@ -69,8 +79,8 @@ extension DataDirectory {
     /// Returns whether an earlier path holds data that `member` does not lead to.
     func hasUnusedData() throws -> Bool { try unusedStore() != nil || hasUnusedLog() }
 
-    /// Throws if an earlier path holds other data than `member`, because only the operator knows which are wanted.
-    /// Removes exact copies, which a tool has made by following the links.
+    /// Throws if an earlier path and `member` hold different data, because only the operator knows which is wanted.
+    /// Removes exact copies, which a tool has made by following the symlinks.
     func clearEarlierPaths() throws {
         if let path = try unusedStore() {
             guard try files.haveEqualContents(path, layout.store) else {
@@ -78,11 +88,13 @@ extension DataDirectory {
             }
             try steps.remove(path)
         }
+
         guard try hasUnusedLog() else { return }
         let names = try files.list(layout.earlierLog).filter(LayoutMove.isFileOfLog)
         for name in names where try !files.haveEqualContents("\(layout.earlierLog)/\(name)", "\(log)/\(name)") {
             throw try conflict(layout.earlierLog, with: log, isUsed: holdsLog(log))
         }
+
         for name in names { try steps.remove("\(layout.earlierLog)/\(name)") }
         try steps.removeIfEmpty(layout.earlierLog)
     }
@@ -104,6 +116,7 @@ extension DataDirectory {
                 "\(layout.directory) holds different data in \(path) and in \(expectedPath): move aside the copy that "
                     + "you do not want")
         }
+
         let directory = path == layout.earlierLog ? path : layout.earlierSnap
         let remedy =
             path == layout.earlierStore

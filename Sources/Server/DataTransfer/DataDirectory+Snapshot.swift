@@ -13,12 +13,14 @@ extension DataDirectory {
         guard try content() != .nothing, try content() != .etcd else {
             throw TransferError("\(layout.directory) is not the data directory of a Martlet member")
         }
+
         let (store, log): (String, String) = try placesToRead()
         let file: StoreFile = try StoreFile(path: store, logDirectory: log)
         let reader: any BackendReader = try file.backend.makeReader()
         try reader.begin()
         let cluster: Bytes? = try reader.allMeta().first { $0.key == MetaKeys.cluster }?.value
         reader.end()
+
         let format: SnapshotStream.Format = .martlet(
             clusterID: cluster.flatMap(MetaKeys.parseBigEndian) ?? 0, memberID: .none)
         let stream: SnapshotStream = try SnapshotStream(format, reader: reader)

@@ -8,7 +8,7 @@ import MartletWriteAheadLog
 
 /// A member's directories on this machine: whose files they hold, who uses them, and what must happen before they open.
 ///
-/// `member`, `member/snap` and `member/wal` may each be a link or a mount point. Nothing renames or removes them.
+/// `member`, `member/snap` and `member/wal` may each be a symlink or a mount point. Nothing renames or removes them.
 package struct DataDirectory {
     package enum Content: Sendable {
         case nothing, martlet, etcd
@@ -33,16 +33,17 @@ package struct DataDirectory {
     /// The log's directory.
     package var log: String { hasSeparateLog ? logFlag : layout.defaultLog }
 
-    /// False also if `--wal-dir` spells out the default, or leads there.
+    /// True if `--wal-dir` is given, and does not resolve to the default directory.
     var hasSeparateLog: Bool {
         guard !logFlag.isEmpty else { return false }
         if files.resolved(logFlag) == files.resolved(layout.defaultLog) { return false }
         return !(hasLinkToLog && files.resolved(logFlag) == files.resolved(layout.earlierLog))
     }
 
-    /// Looks at the files, and changes nothing. A part of a member's files counts as that member's.
+    /// Finds out whose data the directory holds, and changes nothing. An incomplete set of files counts too.
     package func content() throws -> Content {
         if try holdsEarlierLayout() { return .earlierMartlet }
+
         if try files.isReachable(layout.store) {
             let store = try files.open(layout.store, .readOnly)
             do {
@@ -52,8 +53,9 @@ package struct DataDirectory {
                 // The log tells whose store it is.
             }
         }
+
         if try holdsLog(log) {
-            // A log whose header is overwritten looks like another program's, but etcd writes no note.
+            // A log with an overwritten header looks like another program's, but etcd writes no repair note.
             let hasNote: Bool = try files.isReachable(log + "/" + DataLayout.repairNoteName)
             return hasNote || holdsLogOfMartlet ? .martlet : .etcd
         }
@@ -64,7 +66,7 @@ package struct DataDirectory {
     ///
     /// - Throws: EWOULDBLOCK while another process uses it; ENOENT for an unpacked archive of the earlier paths.
     package func lock() throws(IOError) -> DirectoryLock {
-        // The lock's file would hide that from the next start.
+        // This check comes first, because the lock file would hide the problem from the next start.
         try refuseBareLinks()
         return try DirectoryLock(layout)
     }
@@ -76,6 +78,7 @@ package struct DataDirectory {
         var done: [String] = []
         try refuseBrokenLinks()
         try DataDirectoryRestore.checkFinished(in: layout.directory, files)
+
         if try EarlierSwitch.recover(self) || DirectorySwitch.recover(self) {
             done.append("completed an interrupted conversion of the data directory")
         }
@@ -84,18 +87,20 @@ package struct DataDirectory {
                 "moved the member's files into \(layout.member): archives and copies must now include that directory, "
                     + "because store and wal are only symlinks")
         }
+
         try clearEarlierPaths()
         return done + (try noteUnusedLog())
     }
 
-    /// For a tool that changes nothing: the store and the log of Martlet, in this layout or in the earlier one.
+    /// The paths of the store and the log, in this layout or in the earlier one, for a tool that changes nothing.
     ///
-    /// - Throws: if interrupted work has left the files in between.
+    /// - Throws: if a restore or a conversion was interrupted.
     package func placesToRead() throws -> (store: String, log: String) {
         try DataDirectoryRestore.checkFinished(in: layout.directory, files)
         if try files.isReachable(LayoutMove.marker(in: layout.member)) || DirectorySwitch.isHalfDone(self) {
             throw TransferError("a conversion of \(layout.directory) was interrupted: start the member to complete it")
         }
+
         guard try holdsEarlierLayout() else { return (layout.store, log) }
         return (layout.earlierStore, logFlag.isEmpty ? layout.earlierLog : logFlag)
     }
@@ -103,6 +108,7 @@ package struct DataDirectory {
     /// Throws if Martlet's log has lost its store. Opening would create an empty store in the place of the right one.
     package func refuseLogWithoutStore() throws {
         guard try !files.isReachable(layout.store) || files.size(layout.store) == 0, try holdsLog(log) else { return }
+
         var error = StartError(
             "\(log) holds a member's log, but its store \(layout.store) is missing or empty. If you still have the "
                 + "store's file, put it back")
@@ -122,7 +128,7 @@ package struct DataDirectory {
         }
     }
 
-    /// Names a log at a default place that `--wal-dir` passes over.
+    /// Returns a warning if a default directory holds a log that is not used because of `--wal-dir`.
     ///
     /// - Throws: if it is the only log, as after a restore without that flag. The member would take its log for lost.
     private func noteUnusedLog() throws -> [String] {
@@ -130,6 +136,7 @@ package struct DataDirectory {
         guard
             let other = try defaultLogs.first(where: { try holdsLog($0) && files.resolved($0) != files.resolved(log) })
         else { return [] }
+
         guard try holdsLog(log) else {
             throw TransferError(
                 "\(other) holds a log, but --wal-dir \(log) holds none: move the files of \(other) there, or start "
@@ -138,7 +145,7 @@ package struct DataDirectory {
         return ["\(other) holds a log that is not used, because --wal-dir \(log) holds one too"]
     }
 
-    /// A link that leads nowhere stands for a disk that is not mounted. The member must not start without it.
+    /// A dangling symlink suggests a disk that is not mounted. The member must not start without that disk.
     private func refuseBrokenLinks() throws {
         var paths = [layout.member, layout.snap, layout.store, log, layout.earlierSnap]
         if logFlag.isEmpty, !hasLinkToLog { paths.append(layout.earlierLog) }

@@ -8,22 +8,22 @@ package import MartletStateMachine
 package import MartletSystemIO
 package import MartletWriteAheadLog
 
-/// Makes the data directory of a member of a new cluster from a saved image.
+/// Creates the data directory of a member of a new cluster from a saved image.
 ///
 /// All members of the new cluster are restored from the same image and plan; only `memberID` and the directories
-/// differ. Their stores are therefore equal and start at entry 1 of term 1, like those of founders (`Bootstrap.new`).
-/// The new cluster ID is derived from the members, the image and the new revisions. So members of the old cluster, or
+/// differ. Their stores are therefore equal and start at entry 1 of term 1, as after a bootstrap (`Bootstrap.new`). The
+/// new cluster ID is derived from the members, the image and the new revisions. So members of the old cluster, or
 /// members restored from another image, cannot be mistaken for members of the new cluster.
 ///
 /// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
 ///
-/// Files: each directory may be a mount point, so the files are written in their places. The store is named
-/// `restore.part` until it and the log are durable. A member does not start while that name exists.
+/// Each directory may be a mount point, so the files are written directly into their final directories. The store is
+/// named `restore.part` until it and the log are durable. A member does not start while that name exists.
 package enum DataDirectoryRestore {
     /// The new member's name, cluster and directories.
     package struct Plan: Sendable {
         package var dataDirectory: String
-        /// Empty: `member/wal` inside the data directory.
+        /// The log's directory; empty for `member/wal` inside the data directory.
         package var walDirectory = ""
         /// All members of the new cluster, including this one. None of them has started yet.
         package var members: [ClusterMember]
@@ -45,7 +45,7 @@ package enum DataDirectoryRestore {
         package var ending = HistoryEnding()
         /// The peer URLs of the members that the replaced data knew. Those in the image are added (`FormerPeers`).
         package var formerPeerURLs: [String] = []
-        /// A key that the caller wants to know about; empty for none.
+        /// A key whose presence `Result.hasSoughtKey` reports; empty for none.
         package var soughtKey = Bytes()
 
         package init(
@@ -69,7 +69,7 @@ package enum DataDirectoryRestore {
         package var appliedIndex: LogIndex
         package var appliedTerm: Term
         package var currentRevision: Int64
-        /// -1: never compacted.
+        /// The revision of the last compaction; -1 if there was none.
         package var compactRevision: Int64
 
         package init(
@@ -97,12 +97,12 @@ package enum DataDirectoryRestore {
     /// Changes the image's meta entries before they are committed.
     package typealias Adjustment = (inout [MetaChange]) -> Void
 
-    /// Makes the directory. After an error, the caller removes `DataLayout.restorePart` and the log.
+    /// Creates the directory. After an error, the caller removes `DataLayout.restorePart` and the log.
     ///
     /// - Parameters:
     ///   - image: the description of the stream that `fill` restores.
     ///   - fill: restores the stream into the backend, and applies the adjustment before the meta entries are committed.
-    /// - Throws: also when the data directory exists and holds something.
+    /// - Throws: if a step fails, or if the data directory already holds data.
     package static func run(
         _ plan: Plan, image: Image, fileSystem: SystemFileSystem, sha1: ClusterIdentity.SHA1,
         fill: (any Backend, Adjustment) throws -> Void
@@ -112,16 +112,21 @@ package enum DataDirectoryRestore {
         var result = Result(
             clusterID: clusterID(plan, image, restart, sha1), currentRevision: restart.currentRevision,
             compactRevision: restart.compactRevision)
+
         let layout = DataLayout(plan.dataDirectory)
         let path = layout.restorePart
         try orStop { () throws(IOError) in try fileSystem.createDirectoryAndParents(layout.snap) }
         let imageURLs: [String] = try fillStore(at: path, plan, image, &result, restart, fill)
+
         try orStop { () throws(IOError) in
-            // LMDB's lock file; a server makes it again.
+            // This is LMDB's lock file, which the server creates again.
             if try fileSystem.exists(path + "-lock") { try fileSystem.remove(path + "-lock") }
             try fileSystem.syncDirectory(layout.snap)
         }
+
         try createLog(plan, result, formerURLs: plan.formerPeerURLs + imageURLs, fileSystem)
+
+        // The store gets its name last, which completes the restore.
         try orStop { () throws(IOError) in
             try fileSystem.rename(path, to: layout.store)
             try fileSystem.syncDirectory(layout.snap)
@@ -129,7 +134,7 @@ package enum DataDirectoryRestore {
         return result
     }
 
-    /// Throws if a restore into the directory has begun and not ended.
+    /// Throws if a restore into the directory has started and not finished.
     package static func checkFinished(in dataDirectory: String, _ fileSystem: any FileSystem) throws(StartError) {
         let layout = DataLayout(dataDirectory)
         for part in [layout.restorePart, layout.earlierRestorePart] where (try? fileSystem.exists(part)) == true {
@@ -144,6 +149,7 @@ package enum DataDirectoryRestore {
         guard plan.members.contains(where: { $0.id == plan.memberID }) else {
             throw StartError("the member does not belong to the cluster")
         }
+
         try checkFinished(in: plan.dataDirectory, fileSystem)
         if !isEmpty(plan.dataDirectory, fileSystem) {
             throw StartError(
@@ -159,8 +165,8 @@ package enum DataDirectoryRestore {
         }
     }
 
-    /// Returns whether the directory holds no data; false when that cannot be told. It may hold what stays after
-    /// `member` was removed or emptied: the lock, links that lead nowhere, and the old files of a conversion or a restore.
+    /// Returns whether the directory holds no data; false if it cannot be read. It may hold what remains after `member`
+    /// was removed or emptied: the lock file, dangling symlinks, and the old files of a conversion or a restore.
     private static func isEmpty(_ path: String, _ fileSystem: any FileSystem) -> Bool {
         do throws(IOError) {
             guard try fileSystem.exists(path) else { return true }
@@ -192,13 +198,14 @@ package enum DataDirectoryRestore {
             members, image.clusterID, image.appliedIndex.rawValue, image.appliedTerm.rawValue,
             UInt64(bitPattern: restart.currentRevision), UInt64(bitPattern: restart.compactRevision),
         ]
+
         if plan.saltsClusterID { numbers.append(plan.salt) }
         return sha1(numbers.flatMap(MetaKeys.bigEndian)).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     // MARK: Steps
 
-    /// Returns the peer URLs of the image's members.
+    /// Writes and verifies the new store. Returns the peer URLs of the image's members.
     private static func fillStore(
         at path: String, _ plan: Plan, _ image: Image, _ result: inout Result, _ restart: ImageRestart,
         _ fill: (any Backend, Adjustment) throws -> Void
@@ -207,6 +214,7 @@ package enum DataDirectoryRestore {
         let clusterID: UInt64 = result.clusterID
         let backend = try orStop { () throws(StoreError) in try LMDBBackend.open(path: path) }
         defer { backend.close() }
+
         try orStop {
             try fill(backend) { meta in
                 let alarms = meta.compactMap { inheritedAlarm($0.key, plan, image) }
@@ -219,6 +227,7 @@ package enum DataDirectoryRestore {
                 restart.apply(to: &meta)
             }
         }
+
         // Opening the store verifies every record, so damage shows now and not at the member's start.
         var options = StoreOptions()
         if !plan.rereadsRecords { options.verifiedAtOpeningBytesMax = 0 }
@@ -227,6 +236,7 @@ package enum DataDirectoryRestore {
             throw StartError("\(path): the restored store is not at the revision it should be")
         }
         do { _ = try StateMachine.members(in: store) } catch { throw StartError("\(path): \(error)") }
+
         let noEnd = UnsafeRawBufferPointer(start: nil, count: 0)
         result.hasSoughtKey =
             plan.soughtKey.count > 0 && plan.soughtKey.withUnsafeBytes { store.usage(key: $0, end: noEnd).keys } > 0
@@ -237,16 +247,18 @@ package enum DataDirectoryRestore {
         let entry = EntryID(term: image.appliedTerm, index: image.appliedIndex)
         let lineage = BackupLineage(at: entry) { key in meta.first { $0.key == key }?.value }
         let ended = plan.ending.histories(restoring: lineage)
+
         meta.removeAll { $0.key == EndedHistory.metaKey }
         if ended.isEmpty { return }
         meta.append(MetaChange(key: EndedHistory.metaKey, value: EndedHistory.encode(ended, clusterID: clusterID)))
     }
 
-    /// The key that an alarm of the image gets in the new cluster; nil for other keys and for alarms that end.
+    /// The key that an alarm of the image gets in the new cluster; nil for other keys and for alarms that are dropped.
     private static func inheritedAlarm(_ key: Bytes, _ plan: Plan, _ image: Image) -> Bytes? {
         guard key.array.starts(with: MetaKeys.alarmPrefix.array), let (kind, member) = MetaKeys.parseAlarm(key) else {
             return nil
         }
+
         switch AlarmKind(rawValue: kind) {
         case .noSpace:
             // One of the new members takes the alarm, and clears it when there is room.
@@ -268,6 +280,7 @@ package enum DataDirectoryRestore {
                 || entry.key == MetaKeys.terms || entry.key == MetaKeys.downgrade
                 || prefixes.contains { entry.key.array.starts(with: $0.array) }
         }
+
         meta.append(MetaChange(key: MetaKeys.cluster, value: Bytes(MetaKeys.bigEndian(clusterID))))
         meta.append(MetaChange(key: MetaKeys.bootstrap, value: Bytes(MetaKeys.bigEndian(0))))
         for member in members {
@@ -281,6 +294,7 @@ package enum DataDirectoryRestore {
         let directory = plan.walDirectory.isEmpty ? DataLayout(plan.dataDirectory).defaultLog : plan.walDirectory
         let start = Bootstrap.position
         try orStop { () throws(IOError) in try fileSystem.createDirectoryAndParents(parentDirectory(of: directory)) }
+
         try orStop { () throws(WALError) in
             let log = try WriteAheadLog.create(
                 in: directory, fileSystem,
@@ -288,12 +302,15 @@ package enum DataDirectoryRestore {
                 start: start, hardState: HardState(term: start.term, commit: start.index), options: plan.log)
             try log.close()
         }
-        // The old data knew whether --force-new-cluster was left in the settings. In doubt it must not count.
+
+        // Only the old directory recorded whether --force-new-cluster was left in the settings. The marker keeps a
+        // leftover flag from taking effect.
         try orStop { () throws(IOError) in try StartMarkers(in: directory, fileSystem).set(.forced) }
+
         let kept: [String] = plan.members.flatMap(\.peerURLs)
         try orStop {
             try FormerPeers.add(formerURLs.filter { !kept.contains($0) }, in: directory, fileSystem)
-            // The command removes this if it tells the operator that the old members will stop.
+            // The command removes this marker if it tells the operator that the old members will stop.
             try StartMarkers(in: directory, fileSystem).set(.beside)
         }
     }

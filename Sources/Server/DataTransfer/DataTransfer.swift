@@ -6,6 +6,7 @@
 // - `EtcdImport`, `EtcdExport`: convert a data directory in place. `DirectorySwitch` makes that safe against crashes.
 //
 // Owner thread: none. Every call blocks on the disk, and each object is used by one thread at a time.
+// Invariants: a conversion or a replacement keeps the old files, and no member starts on a half-finished one.
 
 /// The reason why data cannot be moved: one line for the operator.
 package struct TransferError: Error, CustomStringConvertible {

@@ -30,7 +30,7 @@ package final class DirectoryLock: FileLock {
     }
 }
 
-/// The lock on a directory itself. It leaves no file, and ends with the object.
+/// A lock on a directory itself. It leaves no file, and is released with the object.
 package final class AdvisoryLock: Sendable {
     private let descriptor: Int32
 

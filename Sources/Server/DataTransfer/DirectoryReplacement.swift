@@ -4,12 +4,12 @@ import MartletMemberCore
 import MartletPrimitives
 import MartletSystemIO
 
-/// Replaces the data of a stopped member by restored ones, and keeps the old.
+/// Replaces the data of a stopped member with restored data, and keeps the old files.
 ///
-/// The store's directory and the log's may each be a link or a mount point. So the new files are made inside them, and
-/// only files are renamed. An error undoes every step. During the renames the data directory has the file
-/// `restore.part`, and no member starts on the mixture that a power cut would leave. The next replacement undoes the
-/// renames by that file (`ReplacementJournal`).
+/// The store's directory and the log's may each be a symlink or a mount point. So the new files are created inside
+/// them, and only files are renamed. An error undoes every step. During the renames the data directory contains the
+/// file `restore.part`, so that no member starts on the mixture that a power cut would leave. The next replacement uses
+/// that file to undo the renames (`ReplacementJournal`).
 package final class DirectoryReplacement {
     /// The beginning of the names of the directories with the old files.
     package static let keptPrefix = "before-restore-"
@@ -30,7 +30,7 @@ package final class DirectoryReplacement {
     private let directory: DataDirectory
     private let layout: DataLayout
     private var lock: DirectoryLock?
-    /// Nil if the old files are a mixture, to which there is no use in returning.
+    /// Set during `commit`, unless the old files are themselves a mixture, which is not worth rolling back to.
     private var journal: ReplacementJournal?
     private var undo: [() -> Void] = []
 
@@ -39,7 +39,7 @@ package final class DirectoryReplacement {
 
     /// Locks the directory. Call `commit` or `abandon` afterwards.
     ///
-    /// - Throws: also while a member runs there.
+    /// - Throws: if the directory cannot be prepared, for example while a member runs there.
     package init(_ path: String, logDirectory: String) throws {
         directory = DataDirectory(path, logDirectory: logDirectory)
         layout = directory.layout
@@ -49,14 +49,15 @@ package final class DirectoryReplacement {
         }
     }
 
-    /// Puts the restored files in the place of the old ones.
+    /// Replaces the old files with the restored ones.
     ///
-    /// - Parameter stamp: Ends the name of the directory for the old files.
+    /// - Parameter stamp: The suffix of the name of the directory for the old files.
     package func commit(stamp: String) throws {
         let candidates = [layout.store, layout.member, layout.earlierStore, layout.directory]
         let owned: String = candidates.first(where: { (Self.owner(of: $0) ?? 0) != 0 }) ?? layout.directory
-        // The model may be moved aside, so its owner goes to a file that stays.
+        // The file that shows the owner may be moved aside, so ownership is copied now to files that stay.
         for path in [newData, newLog, layout.lock] { try files.giveToOwner(of: owned, path) }
+
         let old = try oldPaths()
         let marker = layout.earlierRestorePart
         if isPresent(marker) {
@@ -69,11 +70,14 @@ package final class DirectoryReplacement {
             }
             journal = ReplacementJournal(layout)
         }
+
         let name = unusedName(Self.keptPrefix + stamp)
         for (path, relativePath) in old { try moveAside(path, as: relativePath, in: name) }
+
         for parent in [layout.member, layout.snap, directory.log] { try createDirectory(parent) }
         for file in try files.list(newLog).sorted() { try install("\(newLog)/\(file)", as: "\(directory.log)/\(file)") }
         try install(DataLayout(newData).store, as: layout.store)
+
         try beforeChange()
         try files.remove(marker)
         undo = []
@@ -95,40 +99,47 @@ package final class DirectoryReplacement {
             throw TransferError("\(path) is a symlink to \(target), which does not exist")
         }
         try refuseDirectoryOfMember()
+
         try createDirectory(layout.directory)
         let hadLock = isPresent(layout.lock)
         let holder = try? files.contents(layout.lock)
         let running = TransferError("a member is running in \(layout.directory): stop it first")
-        // Not `directory.lock()`, which refuses an archive of bare links: a restore is the way out of that.
+        // `directory.lock()` would refuse a directory with only the earlier paths' symlinks, which a restore must fix.
         do { lock = try DirectoryLock(layout) } catch { throw error.errno == EWOULDBLOCK ? running : error }
+
         undo.append { [files, layout] in
             if !hadLock { try? files.remove(layout.lock) }
-            // The lock's file names the process that has held it last.
+            // The lock file names the process that held it last, so its content is put back.
             guard let holder, let file = try? files.open(layout.lock, .readWrite) else { return }
             try? file.truncate(0)
             try? holder.withUnsafeBytes { try file.write($0, at: 0) }
         }
+
         if isLockedByEtcd { throw running }
         if directory.hasSeparateLog { try createDirectory(directory.log) }
         hasRolledBack = try ReplacementJournal(layout).rollBack(log: directory.log)
+
         func nearest(_ directories: String...) -> String {
             directories.first { (try? files.isDirectory($0)) == true } ?? layout.directory
         }
         newData = nearest(layout.snap, layout.member) + "/" + Self.newDataName
         newLog =
             (directory.hasSeparateLog ? directory.log : nearest(directory.log, layout.member)) + "/" + Self.newLogName
-        // An interrupted attempt may have left them.
+
+        // An interrupted attempt may have left these directories behind.
         removeNewDirectories()
         undo.append { [unowned self] in removeNewDirectories() }
     }
 
-    /// The paths `wal` and `store` of earlier versions would make `member` pass for a data directory.
+    /// Throws if the path is `member` or one of its subdirectories. Because earlier versions had `wal` at the top, such
+    /// a path could pass for a data directory.
     private func refuseDirectoryOfMember() throws {
         guard !isPresent(layout.member) else { return }
         let path = files.resolved(layout.directory)
         let member = [path, parentDirectory(of: path)].first {
             isPresent($0 + "/snap/db") || $0.hasSuffix("/member") && isPresent(parentDirectory(of: $0) + "/lock")
         }
+
         guard let member else { return }
         throw TransferError(
             "\(layout.directory) is a part of a data directory: give --data-dir \(parentDirectory(of: member))")
@@ -145,7 +156,7 @@ package final class DirectoryReplacement {
 
     // MARK: The old files
 
-    /// Their paths, each with its place in a data directory.
+    /// The paths of the files to move aside, each with its relative path in a data directory.
     private func oldPaths() throws -> [(path: String, relativePath: String)] {
         let used = [layout.snap, directory.log].map(files.resolved)
         func content(of parent: String, as relativePath: String) throws -> [(path: String, relativePath: String)] {
@@ -157,6 +168,7 @@ package final class DirectoryReplacement {
             }
             return names.map { ("\(parent)/\($0)", "\(relativePath)/\($0)") }
         }
+
         var paths = try content(of: layout.snap, as: "member/snap")
         // A directory that `--wal-dir` names may hold other directories.
         paths += try content(of: directory.log, as: "member/wal").filter {
@@ -164,16 +176,19 @@ package final class DirectoryReplacement {
         }
         paths += try content(of: layout.member, as: "member").filter { $0.relativePath != "member/pki" }
         if try files.kind(of: layout.member) == .file { paths.append((layout.member, "member")) }
+
         if try directory.holdsEarlierLayout() || directory.hasUnusedData() {
             paths += [(layout.earlierSnap, "store"), (layout.earlierLog, "wal")].filter {
                 !used.contains(files.resolved($0.0))
             }
         }
+
         // Certificates without the CA's key would expire, and no other member could join.
         let hasCertificates = isPresent(layout.member + "/pki")
         let relativePaths = hasAuthority ? ["member/pki/peers"] : hasCertificates ? ["member/pki", "pki"] : []
         paths += relativePaths.map { ("\(layout.directory)/\($0)", $0) }
-        // The log's directory may be that of the store.
+
+        // The log and the store may share a directory, so a file may be listed twice.
         var seen: Set<String> = []
         return paths.filter { path, _ in
             let name = path.split(separator: "/").last ?? ""
@@ -193,11 +208,13 @@ package final class DirectoryReplacement {
             try createDirectory(parentDirectory(of: "\(parent)/\(relativePath)"))
             try keep(path, as: "\(parent)/\(relativePath)")
         } catch let error as IOError where error.errno == EXDEV {
+            // The file is on another disk, so it is kept in a directory on that disk.
             while undo.count > count { undo.removeLast()() }
             parent = "\(parentDirectory(of: path))/\(name)"
             try createDirectory(parent)
             try keep(path, as: "\(parent)/\(path.split(separator: "/").last ?? "")")
         }
+
         if !keptDirectories.contains(parent) { keptDirectories.append(parent) }
     }
 
@@ -206,6 +223,7 @@ package final class DirectoryReplacement {
     private func createDirectory(_ path: String) throws {
         guard try !files.isReachable(path) else { return }
         try createDirectory(parentDirectory(of: path))
+
         try journal?.noteDirectory(path)
         try change(path) {
             try files.createDirectory(path)

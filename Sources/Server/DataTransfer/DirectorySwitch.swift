@@ -35,7 +35,7 @@ struct DirectorySwitch {
 
     private var work: String { "\(layout.snap)/\(direction.rawValue)" }
     private var logWork: String { "\(directory.log)/log-\(direction.rawValue)" }
-    /// Contains the log's directory. It is renamed to `done` when all files are in place.
+    /// This file contains the value of `--wal-dir`. It is renamed to `done` when all files are in place.
     private var ready: String { work + "/ready" }
     private var done: String { work + "/done" }
     private var waitingStore: String { work + "/db.new" }
@@ -58,13 +58,15 @@ struct DirectorySwitch {
         try Direction.allCases.contains { try DirectorySwitch($0, directory).isDecided() }
     }
 
-    /// Calls `write`, which fills and syncs `newStore` and `newLog`, and switches. Returns the place of the old files.
+    /// Calls `write`, which fills and syncs `newStore` and `newLog`, and switches. Returns where the old files are
+    /// kept.
     func run(_ write: () throws -> Void) throws -> String {
         if let target = files.linkTarget(layout.store) {
             throw TransferError(
                 "\(layout.store) is a symlink to \(target): put the file itself there, and symlink \(layout.snap) "
                     + "instead")
         }
+
         try discard()
         do {
             for path in [work, newStore, logWork, newLog] { try steps.createDirectory(path) }
@@ -77,6 +79,7 @@ struct DirectorySwitch {
             try? discard()
             throw error
         }
+
         try steps.rename(ready + ".part", to: ready)
         try complete()
         return try keepOldFiles()
@@ -88,12 +91,13 @@ struct DirectorySwitch {
             if try files.isReachable(work) { try discard() }
             return false
         }
+
         _ = try keepOldFiles()
         return true
     }
 
     private func discard() throws {
-        // Without the waiting store, `ready` would mean that the switch is decided.
+        // `ready` is removed first, because without the waiting store it would mean that the switch is decided.
         try steps.remove(ready)
         try steps.removeTree(logWork)
         try steps.removeTree(work)
@@ -109,6 +113,7 @@ struct DirectorySwitch {
                 "the interrupted conversion of \(layout.directory) needs its log: --wal-dir "
                     + "\"\(try files.contents(ready))\"")
         }
+
         if direction == .fromEtcd { try steps.rename(waitingStore, to: layout.store) }
         try switchFiles(in: layout.snap, through: work, isOld: Self.isBesideStore)
         try switchFiles(in: directory.log, through: logWork, isOld: Self.isFileOfLog)
@@ -135,11 +140,12 @@ struct DirectorySwitch {
             }
             try steps.rename(work + "/new", to: incoming)
         }
+
         for name in try files.names(in: incoming) { try steps.rename("\(incoming)/\(name)", to: "\(parent)/\(name)") }
         try steps.removeTree(incoming)
     }
 
-    /// Takes the old files out of `member`, except those on another disk. Returns their places.
+    /// Moves the old files out of `member`, except those on another disk. Returns their directories, for a message.
     private func keepOldFiles() throws -> String {
         var keptPaths: [String] = []
         let member = collection + "/member"
@@ -156,6 +162,7 @@ struct DirectorySwitch {
                 keptPaths.append(keptPath)
             }
         }
+
         try steps.remove(member + "/snap/done")
         for path in [member, collection] { try steps.removeIfEmpty(path) }
         if try files.exists(collection) {

@@ -4,15 +4,15 @@ import MartletIOInterfaces
 import MartletPrimitives
 import MartletSystemIO
 
-/// The changes from which a data directory is rebuilt. Each is durable when it returns, and may be repeated after a
-/// crash.
+/// The file operations with which a data directory is rearranged. Each is durable when it returns, and may be repeated
+/// after a crash.
 struct DurableSteps {
     private static let chunkBytes = 1 << 20
 
     private let files = SystemFileSystem()
     /// Called before each change. Tests interrupt the work here.
     var beforeChange: () throws -> Void = {}
-    /// Tests turn these off, to play directories on different disks, and file systems with few features.
+    /// Tests turn these off to simulate directories on different disks, and file systems with few features.
     var canRenameAcrossDirectories = true
     var canLinkAndExchange = true
 
@@ -33,7 +33,7 @@ struct DurableSteps {
         try change(path) { if symlink(target, path) != 0 { throw IOError(.create, path, errno: errno) } }
     }
 
-    /// Removes a file or a link.
+    /// Removes a file or a symlink, if it exists.
     func remove(_ path: String) throws {
         guard try files.kind(of: path) != nil else { return }
         try change(path) { try files.remove(path) }
@@ -64,7 +64,7 @@ struct DurableSteps {
         return true
     }
 
-    /// Moves a file, also to another disk.
+    /// Moves a file, even to another disk.
     func move(_ path: String, to newPath: String, keepsHoles: Bool) throws {
         guard try files.kind(of: path) != nil, try !renameAcrossDirectories(path, to: newPath) else { return }
         try copy(path, to: newPath, keepsHoles: keepsHoles)
@@ -80,7 +80,7 @@ struct DurableSteps {
         try files.syncDirectory(parentDirectory(of: newPath))
     }
 
-    /// Puts a directory in the place of a file: in one step, if the file system can swap names.
+    /// Replaces a file with a directory. This is atomic if the file system can swap names.
     func replaceFile(_ path: String, byDirectory directory: String) throws {
         try beforeChange()
         guard canLinkAndExchange, martlet_exchange(directory, path) == 0 else {
@@ -95,10 +95,12 @@ struct DurableSteps {
         let part = newPath + ".copy"
         try remove(part)
         try beforeChange()
+
         do {
             let (source, target) = (try files.open(path, .readOnly), try files.open(part, .createExclusive))
             let size = try source.size()
             if keepsHoles { try target.truncate(size) } else { try target.preallocate(size) }
+
             let zeros = Bytes([UInt8](repeating: 0, count: Self.chunkBytes))
             for offset in stride(from: 0, to: size, by: Self.chunkBytes) {
                 let chunk = try source.read(count: Self.chunkBytes, at: offset)
@@ -110,6 +112,7 @@ struct DurableSteps {
             try? files.remove(part)
             throw error
         }
+
         try rename(part, to: newPath)
     }
 

@@ -24,6 +24,7 @@ struct EarlierSwitch {
 
     private func recover() throws -> Bool {
         guard try files.exists(work) else { return false }
+
         let (steps, flag) = (directory.steps, directory.logFlag)
         let logWork = "\(flag)/log-\(direction.rawValue)"
         guard try isDecided() else {
@@ -31,16 +32,19 @@ struct EarlierSwitch {
             try steps.removeTree(work)
             return false
         }
+
         let recorded = try files.contents(work + "/wal-dir")
         guard recorded == Bytes(utf8: flag) else {
             throw TransferError("the interrupted conversion of \(root) needs --wal-dir \"\(recorded)\"")
         }
+
         if try files.exists(work + "/member.old") { try finishExchange() }
         if !flag.isEmpty, try files.exists(logWork) {
             let change = DirectorySwitch(direction, directory)
             try change.switchFiles(in: flag, through: logWork, isOld: DirectorySwitch.isFileOfLog)
             _ = try change.keep(logWork)
         }
+
         if direction == .fromEtcd {
             if flag.isEmpty { try steps.rename(work + "/wal", to: root + "/wal") }
             try steps.rename(work + "/store", to: root + "/store")
@@ -51,6 +55,7 @@ struct EarlierSwitch {
                 try finishExchange()
             }
         }
+
         _ = try DirectorySwitch(direction, directory).keep(work)
         return true
     }

@@ -21,21 +21,25 @@ package enum EtcdExport {
         let storePath = data.layout.store
         let noData = TransferError("\(directory) is not a data directory of Martlet")
         guard try files.exists(data.layout.lock) || data.content() != .nothing else { throw noData }
+
         let lock = try data.lock()
         defer { lock.release() }
         // A lock file that belongs to root would lock out the server's user.
         try files.giveToOwner(of: directory, data.layout.lock)
+
         try data.settle()
         if try data.content() == .etcd {
             try data.unlinkEarlierPaths()
             return nil
         }
+
         guard try files.isReachable(storePath) else { throw noData }
         let change = DirectorySwitch(.toEtcd, data)
         var result = Conversion()
         guard try data.holdsLog(data.log) else {
             throw TransferError("\(data.log) holds no log: if the member has --wal-dir, give that flag here too")
         }
+
         let kept = try change.run {
             progress("opening the store", 0, nil)
             let backend = try LMDBBackend.open(path: storePath)
@@ -46,6 +50,7 @@ package enum EtcdExport {
                 logDirectory: change.newLog, files, progress: { progress("writing", $0, $1) })
             result.describe(member)
         }
+
         try data.unlinkEarlierPaths()
         result.keptDirectory = kept
         return result
@@ -54,6 +59,7 @@ package enum EtcdExport {
     private static func open(_ backend: LMDBBackend, logDirectory: String) throws -> StoppedMember {
         let store = try Store.open(backend: backend)
         let (log, recovered) = try WriteAheadLog.open(in: logDirectory, SystemFileSystem(), after: store.appliedIndex)
+
         let continuesStore =
             log.lastIndex >= store.appliedIndex
             && log.term(at: store.appliedIndex) ?? store.appliedTerm == store.appliedTerm
@@ -62,6 +68,7 @@ package enum EtcdExport {
         guard continuesStore else {
             throw TransferError("\(logDirectory) does not continue \(backend.path): start and stop the member first")
         }
+
         return try StoppedMember(
             store: store, backend: backend,
             identity: StateMachine.Identity(clusterID: log.metadata.clusterID, memberID: log.metadata.memberID),

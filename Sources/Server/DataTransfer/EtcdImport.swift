@@ -19,6 +19,7 @@ package struct EtcdImport {
     package init?(_ directory: DataDirectory, options: EtcdDirectory.Options) throws {
         let (layout, log) = (directory.layout, directory.log)
         guard let lock = try EtcdLock(store: layout.store, logDirectory: log) else { return nil }
+
         // Only a whole header shows a log of Martlet. The log that `migrate to-etcd` writes can be shorter than one.
         guard try directory.holdsLog(log), (try? WriteAheadLog.origin(in: log, directory.files)) == nil else {
             throw TransferError(
@@ -26,6 +27,7 @@ package struct EtcdImport {
                     + "give that flag here too. To use the store alone, without the writes that only its log had: "
                     + "martletctl snapshot restore \(layout.store) --skip-hash-check --data-dir NEW")
         }
+
         self.lock = lock
         self.directory = directory
         source = try EtcdDirectory(snapDirectory: layout.snap, logDirectory: log, SystemFileSystem(), options: options)
@@ -37,6 +39,7 @@ package struct EtcdImport {
         let options = EtcdDirectory.Options(learnersMax: .max) { $0 }
         guard let opened = try EtcdImport(directory, options: options) else { return nil }
         defer { withExtendedLifetime(opened) {} }
+
         var records = 0
         try opened.source.store.forEachRecord { _, _ in records += 1 }
         return (opened.source.identity.memberID, opened.source.store.currentRevision, records)
@@ -47,6 +50,7 @@ package struct EtcdImport {
     /// - Parameter progress: Called from time to time with the size of the records that were copied.
     package func run(progress: (Int) -> Void) throws -> Conversion {
         defer { withExtendedLifetime(lock) {} }
+
         let change = DirectorySwitch(.fromEtcd, directory)
         var result = Conversion()
         let kept = try change.run {
@@ -57,6 +61,7 @@ package struct EtcdImport {
                     meta.append(MetaChange(key: key, value: Bytes(MetaKeys.bigEndian(number))))
                 }
             }
+
             let member = try StoppedMember(
                 store: try Store.open(backend: backend), backend: backend, identity: source.identity,
                 hardState: source.hardState, entries: source.entries)
@@ -64,6 +69,7 @@ package struct EtcdImport {
             try writeLog(of: member, in: change.newLog)
             result.describe(member)
         }
+
         result.keptDirectory = kept
         return result
     }
@@ -75,6 +81,7 @@ package struct EtcdImport {
             metadata: WALMetadata(clusterID: source.identity.clusterID, memberID: source.identity.memberID),
             salt: .random(in: 0...UInt64.max), start: EntryID(term: store.appliedTerm, index: store.appliedIndex),
             hardState: member.hardState)
+
         for entry in member.undecided { try log.append([entry], hardState: member.hardState) }
         try log.sync()
         try log.close()
@@ -93,6 +100,7 @@ private final class EtcdLock {
             if errno == EWOULDBLOCK { return nil }
             throw IOError(.lock, store, errno: errno)
         }
+
         // etcd releases its store for a moment when it replaces the file, but it keeps a lock on its log.
         for name in (try? SystemFileSystem().list(logDirectory)) ?? [] where name.hasSuffix(".wal") {
             let segment = open("\(logDirectory)/\(name)", O_RDONLY | O_CLOEXEC)

@@ -10,14 +10,14 @@ import MartletSystemIO
 /// 2. The files move one by one. If `member` is on another disk, they are copied, and removed when the copy is durable.
 /// 3. `moving` is removed. As long as it exists, each start continues the move.
 ///
-/// If `store` or `wal` is a link or a mount point, the operator has chosen a disk. Its files stay there, and the
-/// directory in `member` becomes a link to it. A log in `--wal-dir` stays where it is.
+/// If `store` or `wal` is a symlink or a mount point, the operator has chosen a disk. Its files stay there, and the
+/// directory in `member` becomes a symlink to it. A log in `--wal-dir` stays where it is.
 struct LayoutMove {
     private static let placeholder: Bytes = "Martlet is moving its store here. Start it again to complete that.\n"
     /// The beginning of the text that version 0.2 writes into the file `member`.
     private static let noticeStart = "Martlet uses this data directory".utf8
     private static let spareName = "next.spare"
-    /// With less free space, the move takes that of the log's spare segment.
+    /// With less free space than this, the move removes the log's spare segment to make room.
     private static let roomBytes: UInt64 = 1 << 20
 
     private let directory: DataDirectory
@@ -49,6 +49,7 @@ struct LayoutMove {
             }
             try begin()
         }
+
         try steps.removeTree(stage)
         try fill(layout.member)
         try moveStore()
@@ -57,10 +58,12 @@ struct LayoutMove {
         return true
     }
 
-    /// Removes the notice of a directory whose data were deleted, and honours disks that wait at the earlier paths.
+    /// Removes the notice from a directory whose data was deleted, and uses any disks that are symlinked or mounted at
+    /// the earlier paths.
     private func prepareEmptyDirectory() throws {
         guard try !directory.hasUnusedData(), try directory.content() == .nothing else { return }
         if try hasNotice() { try steps.remove(layout.member) }
+
         guard isPlaced(layout.earlierSnap) || movesLog && isPlaced(layout.earlierLog) else { return }
         try steps.createDirectory(layout.member)
         try linkPlacedDirectories(in: layout.member)
@@ -68,6 +71,7 @@ struct LayoutMove {
 
     private func hasNotice() throws -> Bool {
         guard try files.kind(of: layout.member) == .file else { return false }
+
         // A full disk leaves the notice empty.
         let text = try files.open(layout.member, .readOnly).read(count: Self.noticeStart.count, at: 0).array
         guard text.isEmpty || text.elementsEqual(Self.noticeStart) else {
@@ -81,12 +85,14 @@ struct LayoutMove {
             try steps.remove("\(layout.earlierLog)/\(Self.spareName)")
         }
         if try files.isDirectory(layout.member) { return try steps.create(Self.marker(in: layout.member), Bytes()) }
+
         let replacesNotice = try hasNotice()
         try steps.removeTree(stage)
         try steps.createDirectory(stage)
         try steps.create(Self.marker(in: stage), Bytes())
         try fill(stage)
         try files.giveToOwner(of: layout.earlierStore, stage)
+
         if replacesNotice {
             try steps.replaceFile(layout.member, byDirectory: stage)
         } else {
@@ -96,12 +102,14 @@ struct LayoutMove {
 
     private func fill(_ member: String) throws {
         try linkPlacedDirectories(in: member)
+
         let directories =
             [member + "/snap"] + (try movesLog && files.isDirectory(layout.earlierLog) ? [member + "/wal"] : [])
         for path in directories where try !files.isDirectory(path) {
             try steps.createDirectory(path)
             try files.giveToOwner(of: layout.earlierSnap, path)
         }
+
         if try files.isReachable(layout.earlierStore) {
             try steps.create("\(member)/snap/\(SnapshotInstall.storeFileName)", Self.placeholder)
         }
@@ -112,7 +120,7 @@ struct LayoutMove {
     private func linkPlacedDirectories(in member: String) throws {
         for (name, path) in [("snap", layout.earlierSnap)] + (movesLog ? [("wal", layout.earlierLog)] : [])
         where isPlaced(path) {
-            // A relative link stays right when the data directory is mounted at another path.
+            // A relative symlink stays valid when the data directory is mounted at another path.
             let isNear = files.linkTarget(path) == nil && files.linkTarget(member) == nil
             try steps.removeIfEmpty("\(member)/\(name)")
             try steps.link(
@@ -126,6 +134,7 @@ struct LayoutMove {
             if try files.kind(of: layout.earlierDamageMarker) == .file {
                 try steps.create(layout.damageMarker, Bytes())
             }
+
             if try files.kind(of: layout.earlierStore) == .link {
                 if case let target = files.resolved(layout.earlierStore), target != files.resolved(layout.store) {
                     try steps.link(layout.store + ".link", to: target)
@@ -135,10 +144,12 @@ struct LayoutMove {
             }
             try steps.move(layout.earlierStore, to: layout.store, keepsHoles: true)
         }
+
         let incoming = SnapshotInstall.incomingFileName
         for name in ["data.mdb-lock", incoming, incoming + "-lock"] {
             try steps.remove("\(layout.earlierSnap)/\(name)")
         }
+
         if files.resolved(layout.earlierSnap) != files.resolved(layout.snap) {
             try steps.remove(layout.earlierDamageMarker)
         } else if try files.kind(of: layout.earlierSnap) == .link {
@@ -162,6 +173,7 @@ struct LayoutMove {
                 try steps.move("\(layout.earlierLog)/\(name)", to: "\(layout.defaultLog)/\(name)", keepsHoles: false)
             }
         }
+
         if try files.kind(of: layout.earlierLog) == .link { try steps.remove(layout.earlierLog) }
         try steps.removeIfEmpty(layout.earlierLog)
     }

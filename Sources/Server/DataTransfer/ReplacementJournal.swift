@@ -12,7 +12,7 @@ import MartletSystemIO
 /// be mounted elsewhere next time. A file with any other line is not followed.
 struct ReplacementJournal {
     private struct Steps {
-        /// The places where the old files are kept, by their paths.
+        /// The paths at which the old files are kept, by their original paths.
         var old: [String: String] = [:]
         var new: [String] = []
         var directories: [String] = []
@@ -31,7 +31,7 @@ struct ReplacementJournal {
 
     func noteDirectory(_ path: String) throws { try append("folder\t\(stored(path))") }
 
-    /// Ends the use of a journal that could not be followed, before other renames make it wrong.
+    /// Invalidates a journal that could not be rolled back, before further renames make it wrong.
     func spoil() throws { if isTrusted { try append("\nmixed") } }
 
     /// Puts the old files back, and removes the journal. It may be interrupted and repeated.
@@ -41,11 +41,13 @@ struct ReplacementJournal {
     /// - Returns: False if there is no journal, or if the files are not where it says. No old file is overwritten.
     func rollBack(log: String) throws -> Bool {
         guard isTrusted, let steps = try read() else { return false }
+
         let (old, new) = (steps.old, steps.new)
         let roots = [layout.directory + "/", files.resolved(log) + "/"]
         guard (old.keys + new + steps.directories).allSatisfy({ roots.contains(where: $0.hasPrefix) }) else {
             return false
         }
+
         // Once an old file is back, the names of the new files may be those of old ones.
         if old.values.allSatisfy(isPresent) {
             for file in new where isPresent(file) {
@@ -53,20 +55,24 @@ struct ReplacementJournal {
                 try files.syncDirectory(parentDirectory(of: file))
             }
         }
-        // Versions 0.1 and 0.2 have a file in the place of the directory `member`.
+
+        // The created directories are removed first, because in versions 0.1 and 0.2 `member` is a file.
         for directory in steps.directories.reversed() { rmdir(directory) }
         guard old.allSatisfy({ isPresent($0.key) != isPresent($0.value) }) else { return false }
+
         for (file, kept) in old where isPresent(kept) {
             try files.rename(kept, to: file)
             for changed in [file, kept] { try files.syncDirectory(parentDirectory(of: changed)) }
         }
+
         for directory in steps.directories.reversed() { rmdir(directory) }
         try files.remove(path)
         try files.syncDirectory(layout.directory)
         return true
     }
 
-    /// The member's user can write to the directory, and must not choose what root renames.
+    /// True if the journal is a regular file of this process's user. The member's user can write to the directory, and
+    /// must not choose what root renames.
     private var isTrusted: Bool {
         var about = stat()
         return lstat(path, &about) == 0 && about.st_mode & S_IFMT == S_IFREG && about.st_uid == geteuid()
@@ -78,6 +84,7 @@ struct ReplacementJournal {
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         // The rename of an unfinished line has not begun.
         lines.removeLast()
+
         for line in lines {
             let fields = line.split(separator: "\t")
             let paths = fields.dropFirst().map { $0.hasPrefix("/") ? String($0) : "\(layout.directory)/\($0)" }

@@ -52,6 +52,7 @@ package struct SavedSnapshot {
         func makeWriter() throws -> SnapshotWriter {
             try SnapshotWriter(reader: try source.makeReader(), clusterID: clusterID, memberID: memberID)
         }
+
         image = Self.image(try makeWriter().header)
         content = .foreign { try Self.copy(try makeWriter(), into: $0, progress, adjusting: $1) }
         checksHash = false
@@ -69,6 +70,7 @@ package struct SavedSnapshot {
         name = file.path
         self.checksHash = checksHash
         self.progress = progress
+
         let head = try file.read(count: SnapshotFormat.headerBytes, at: 0)
         let isOwn = head.withUnsafeBytes(SnapshotFormat.isSnapshot)
         let isStore = try DataDirectory.isStore(file)
@@ -76,6 +78,7 @@ package struct SavedSnapshot {
         if checksHash, !TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
             throw TransferError("snapshot missing hash but --skip-hash-check=false")
         }
+
         if isOwn {
             content = .martlet(file)
             image = try Self.naming(path) {
@@ -109,15 +112,19 @@ package struct SavedSnapshot {
         let layout = directory.layout
         var plan = plan
         if !directory.hasSeparateLog { plan.walDirectory = "" }
+
         // A store is never smaller than its compressed snapshot.
         var storeBytes = 0
         if case .martlet(let file) = content { storeBytes = try file.size() }
         let disk = TargetDisk(layout.snap)
         try disk.checkRoom(for: storeBytes)
+
+        // After a failure, only the paths that do not exist yet are removed.
         let part = layout.restorePart
         let created = [directory.log, part + "-lock", part, layout.snap, layout.member, layout.directory].filter {
             do { return try files.kind(of: $0) == nil } catch { return false }
         }
+
         do {
             return try DataDirectoryRestore.run(plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
         } catch {
@@ -138,6 +145,7 @@ package struct SavedSnapshot {
         let backend = try LMDBBackend.open(path: directory.path(SnapshotInstall.storeFileName), options: options)
         // The open file outlives its name, so no copy stays if the process is killed.
         directory.remove()
+
         try copy(into: backend) { _ in }
         return try body(try Store.open(backend: backend))
     }
@@ -156,7 +164,7 @@ package struct SavedSnapshot {
                 let trailer = try forEachChunk(of: Self.chunks(file, "copying", progress)) {
                     try restore.append($0)
                 }
-                // The format's own checksums come first, because their errors name the place of the damage.
+                // The format's own checksums come first, because their errors say where the damage is.
                 _ = try restore.finish(adjusting: adjust)
                 if checksHash { try trailer.finish() }
             }
@@ -174,6 +182,7 @@ package struct SavedSnapshot {
             doneBytes += chunk.count
             progress("copying", doneBytes, writer.remainingBytes.map { doneBytes + Int($0) })
         }
+
         _ = try restore.finish(adjusting: adjust)
     }
 
@@ -185,6 +194,7 @@ package struct SavedSnapshot {
         do { file = try SystemFileSystem().open(StoreFile.locate(path), .readOnly) } catch {
             throw TransferError("\(operation) \(path): \(errorText(error.errno).lowercased())")
         }
+
         guard try ZippedSnapshot.isArchive(file) else { return file }
         return try ZippedSnapshot(file).unpack { start in
             try start.read(count: SnapshotFormat.headerBytes, at: 0).withUnsafeBytes(SnapshotFormat.isSnapshot)

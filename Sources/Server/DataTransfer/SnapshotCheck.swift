@@ -47,6 +47,7 @@ extension SnapshotStatus {
                 if case .records(let records) = part { try records.forEach(visit) }
             }
         }
+
         let status = try reader.finish()
         if status.digest != nil { try trailer.finish() }
         return status

@@ -38,7 +38,7 @@ package final class SnapshotPipe: SnapshotTarget {
     }
 }
 
-/// Saves a snapshot. The data go to `PATH.part`, which only its owner can read. The file is renamed to `PATH` when it
+/// Saves a snapshot. The data goes to `PATH.part`, which only its owner can read. The file is renamed to `PATH` when it
 /// is complete and synced, and its SHA-256 matches. An unfinished file is removed with this object.
 package final class SnapshotFile: SnapshotTarget {
     package static let partSuffix = BackupFile.partSuffix
@@ -55,16 +55,18 @@ package final class SnapshotFile: SnapshotTarget {
 
     /// Creates the part file, and replaces an old one.
     ///
-    /// - Parameter checksHash: False for data that do not end with their SHA-256.
+    /// - Parameter checksHash: False for data that does not end with its SHA-256.
     package init(partOf path: String, checksHash: Bool = true, cipher: (any FileCipher)? = nil) throws(TransferError) {
         self.path = path
         self.cipher = cipher
         trailer = checksHash ? TrailerCheck() : nil
+
         // The rename would replace a device such as /dev/null.
         var old = stat()
         guard stat(path, &old) != 0 || old.st_mode & S_IFMT == S_IFREG else {
             throw TransferError("\(path) exists and is not a regular file")
         }
+
         let part = path + Self.partSuffix
         try? files.remove(part)
         do { file = try files.open(part, .createExclusive) } catch {
@@ -83,6 +85,7 @@ package final class SnapshotFile: SnapshotTarget {
     private func write(_ bytes: UnsafeRawBufferPointer) throws {
         try file.write(bytes, at: sizeBytes)
         sizeBytes += bytes.count
+
         guard sizeBytes - syncedBytes >= Self.unsyncedBytesMax else { return }
         try file.syncData()
         syncedBytes = sizeBytes
@@ -94,6 +97,7 @@ package final class SnapshotFile: SnapshotTarget {
         try cipher?.finish().withUnsafeBytes(write)
         try file.syncData()
         try file.close()
+
         try files.rename(file.path, to: path)
         // Some file systems cannot sync a directory.
         try? files.syncDirectory(parentDirectory(of: path))

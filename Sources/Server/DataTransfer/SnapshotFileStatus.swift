@@ -31,6 +31,7 @@ package struct SnapshotFileStatus: Sendable, Equatable {
         func count(_ key: UnsafeRawBufferPointer, isTombstone: Bool) {
             if isTombstone { keys.remove(Bytes(copying: key)) } else { keys.insert(Bytes(copying: key)) }
         }
+
         if try file.read(count: SnapshotFormat.headerBytes, at: 0).withUnsafeBytes(SnapshotFormat.isSnapshot) {
             let status = try SavedSnapshot.naming(path) {
                 try SnapshotStatus.verifying(SavedSnapshot.chunks(file)) { record in
@@ -42,6 +43,7 @@ package struct SnapshotFileStatus: Sendable, Equatable {
                 sizeBytes: Int(status.streamBytes))
             return
         }
+
         if try DataDirectory.isStore(file) {
             let store = try StoreFile(path: file.path)
             defer { withExtendedLifetime(store) {} }
@@ -52,15 +54,19 @@ package struct SnapshotFileStatus: Sendable, Equatable {
                 sizeBytes: try file.size())
             return
         }
+
         guard try EtcdStore.isStore(file) else { throw TransferError("\(path) is not a snapshot") }
         let store = try EtcdStore(file)
         let (hash, rowCount) = try store.checksum()
         if TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
             try forEachChunk(of: SavedSnapshot.chunks(file)) { _ in }.finish()
         }
+
         self.init(hash: hash, revision: store.currentRevision, keyCount: rowCount, sizeBytes: store.sizeBytes)
         version = store.storageVersion
-        // A converted file names neither version.
+
+        // A file of etcd 3.4 or 3.5 has only a cluster version, and keeps the count of rows. A converted file has
+        // neither version.
         if version == nil, store.clusterVersion != nil { return }
         try store.forEachRecord { record, key in count(key, isTombstone: record.isTombstone) }
         keyCount = keys.count

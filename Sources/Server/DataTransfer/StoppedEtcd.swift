@@ -12,7 +12,7 @@ package struct StoppedEtcd {
     package struct Copy {
         package let snapshot: SavedSnapshot
         package let members: [ClusterMember]
-        /// The number of requests in the log of which only the cluster can tell whether they count.
+        /// The number of requests in the log that are not known to be committed.
         package let undecidedCount: Int
     }
 
@@ -29,7 +29,7 @@ package struct StoppedEtcd {
     }
 
     package var ownID: MemberID { opened.source.identity.memberID }
-    /// According to the store. The log may have a later change.
+    /// The members according to the store. The log may contain a later change.
     package var members: [ClusterMember] { opened.source.store.members.members }
 
     /// Applies the log to a temporary copy of the store.
@@ -38,6 +38,7 @@ package struct StoppedEtcd {
     package func copy(in parent: String?, progress: @escaping TransferProgress = { _, _, _ in }) throws -> Copy {
         defer { withExtendedLifetime(opened) {} }
         let source = opened.source
+
         let directory = try TemporaryDirectory("etcd", in: parent)
         defer { directory.remove() }
         var options = LMDBOptions()
@@ -45,12 +46,14 @@ package struct StoppedEtcd {
         let backend = try LMDBBackend.open(path: directory.path(SnapshotInstall.storeFileName), options: options)
         // The open copy outlives its name, so it does not stay if the process is killed.
         directory.remove()
+
         try source.store.copy(
             into: backend, progress: { progress("reading", $0, source.store.sizeBytes) }, adjusting: { _ in })
         let store = try Store.open(backend: backend)
         let member = try StoppedMember(
             store: store, backend: backend, identity: source.identity, hardState: source.hardState,
             entries: source.entries)
+
         return Copy(
             snapshot: try SavedSnapshot(
                 backend, named: path, clusterID: source.identity.clusterID, memberID: ownID, progress: progress),

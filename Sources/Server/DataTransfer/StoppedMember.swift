@@ -26,10 +26,12 @@ struct StoppedMember {
                 store.persisted(batch)
             }
         }
+
         // The commit index on disk may lag. For a sole voter, every entry in the log is committed.
         func isOnlyVoter() -> Bool {
             state.published.withLock { MemberTable(members: $0.members).voters } == [identity.memberID]
         }
+
         var rest = entries[...]
         while let entry = rest.first, entry.index <= hardState.commit || isOnlyVoter() {
             if entry.kind == .normal {
@@ -42,11 +44,13 @@ struct StoppedMember {
             rest.removeFirst()
         }
         try persist()
+
         guard try StateMachine.members(in: store)[identity.memberID] != nil else {
             throw TransferError(
                 "member \(identity.memberID) was removed from its cluster, or has not received the cluster's data yet: "
                     + "it has nothing to convert")
         }
+
         // A torn write can leave entries without the hard state of their term.
         let term = max(hardState.term, store.appliedTerm, rest.last?.term ?? .zero)
         self.state = state

@@ -22,6 +22,7 @@ extension StoreFile {
         guard let directory = candidates.first(where: { (try? WriteAheadLog.exists(in: $0, files)) == true }) else {
             return "its log is not beside it"
         }
+
         do {
             let header: SnapshotHeader = try makeWriter().header
             let log: WALExamination = try WriteAheadLog.examine(in: directory, files, after: header.appliedIndex)
@@ -42,13 +43,16 @@ extension StoreFile {
             path: directory.path(SnapshotInstall.storeFileName), options: options)
         // The open copy outlives its name, so it does not stay if the process is killed.
         directory.remove()
+
         let (writer, restore): (SnapshotWriter, SnapshotRestore) = (try makeWriter(), try SnapshotRestore(into: copy))
         while let chunk = try writer.nextChunk(compressing: false) { try restore.append(chunk) }
         _ = try restore.finish()
+
         let store: Store = try Store.open(backend: copy)
         guard store.meta(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian) == log.metadata.clusterID else {
             return "the log beside it belongs to another cluster"
         }
+
         let member: StoppedMember = try StoppedMember(
             store: store, backend: copy,
             identity: StateMachine.Identity(clusterID: log.metadata.clusterID, memberID: log.metadata.memberID),

@@ -16,7 +16,7 @@ struct StoreFile {
     private(set) var reasonForGap: String?
     private let lock: AnyObject?
 
-    /// - Throws: also while a member runs on the file.
+    /// - Throws: if the file cannot be opened, for example while a member runs on it.
     init(path: String, logDirectory: String = "") throws {
         let files = SystemFileSystem()
         let ends = [path, files.resolved(path)]
@@ -33,6 +33,7 @@ struct StoreFile {
         } else {
             lock = nil
         }
+
         var options = LMDBOptions()
         options.isReadOnly = true
         backend = try LMDBBackend.open(path: path, options: options)
@@ -43,6 +44,7 @@ struct StoreFile {
     static func locate(_ path: String) -> String {
         let (files, end) = (SystemFileSystem(), "member/snap/" + SnapshotInstall.storeFileName)
         guard (try? files.isReachable(path)) == false else { return path }
+
         for (given, other) in [(earlierEnd, end), (end, earlierEnd)] where path.hasSuffix(given) {
             let candidate = String(path.dropLast(given.count)) + other
             if (try? files.isReachable(candidate)) == true { return candidate }

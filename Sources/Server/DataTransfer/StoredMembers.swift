@@ -25,10 +25,12 @@ package struct StoredMembers {
             let reader = try? backend.makeReader(), (try? reader.begin()) != nil
         else { return nil }
         defer { reader.end() }
+
         let records = try? reader.allMeta().filter { $0.key.array.starts(with: MetaKeys.memberPrefix.array) }
         guard let members = try? records?.map({ try MemberCodec.decode($0.value) }), !members.isEmpty else {
             return nil
         }
+
         all = members
         ownID = (try? WriteAheadLog.origin(in: log, directory.files))?.metadata.memberID ?? .none
     }

@@ -7,13 +7,14 @@ import MartletSystemIO
 extension SystemFileSystem {
     enum Kind { case file, directory, link }
 
-    /// What has this name, without following a link; nil if nothing has.
+    /// The kind of the file at this path, without following a symlink; nil if there is none.
     func kind(of path: String) throws(IOError) -> Kind? {
         var about = stat()
         guard lstat(path, &about) == 0 else {
             if errno == ENOENT || errno == ENOTDIR { return nil }
             throw IOError(.exists, path, errno: errno)
         }
+
         switch about.st_mode & S_IFMT {
         case S_IFDIR: return .directory
         case S_IFLNK: return .link
@@ -21,7 +22,7 @@ extension SystemFileSystem {
         }
     }
 
-    /// Returns whether the path leads to something. Unlike `exists`, it accepts a file in the place of a parent.
+    /// Returns whether the path leads to something. Unlike `exists`, it does not throw if a parent is a regular file.
     func isReachable(_ path: String) throws(IOError) -> Bool {
         do throws(IOError) { return try exists(path) } catch {
             if error.errno == ENOTDIR { return false }
@@ -36,12 +37,13 @@ extension SystemFileSystem {
         return count > 0 ? String(decoding: text[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self) : nil
     }
 
-    /// The absolute path without links. Its end need not exist.
+    /// The absolute path without symlinks. Its last components need not exist.
     package func resolved(_ path: String) -> String {
         if let result = realpath(path, nil) {
             defer { free(result) }
             return String(cString: result)
         }
+
         if path.count > 1, path.hasSuffix("/") { return resolved(String(path.dropLast())) }
         let parent = parentDirectory(of: path)
         guard parent != path, let name = path.split(separator: "/").last else { return path }
@@ -55,6 +57,7 @@ extension SystemFileSystem {
 
     func haveEqualContents(_ path: String, _ otherPath: String) throws(IOError) -> Bool {
         guard try isReachable(otherPath), try size(path) == size(otherPath) else { return false }
+
         let (file, other, chunkBytes) = (try open(path, .readOnly), try open(otherPath, .readOnly), 1 << 20)
         for offset in stride(from: 0, to: try file.size(), by: chunkBytes)
         where try file.read(count: chunkBytes, at: offset) != other.read(count: chunkBytes, at: offset) {
@@ -71,6 +74,7 @@ extension SystemFileSystem {
         guard lchown(path, about.st_uid, about.st_gid) == 0 || errno == EPERM else {
             throw TransferError("chown \(path): \(errorText(errno))")
         }
+
         guard try kind(of: path) == .directory else { return }
         for name in try list(path) { try giveToOwner(of: model, "\(path)/\(name)") }
     }

@@ -40,7 +40,7 @@ package struct TargetDisk {
 
     private var freeBytes: UInt64 { (try? SystemFileSystem().freeBytes(directory)) ?? .max }
 
-    /// Tells the disk's failures in `body` from damage of the backup.
+    /// Runs `body`, and turns errors that the disk has caused into `TargetDiskFailure`. Other errors are passed on.
     package func blaming<Result>(_ body: () throws -> Result) throws -> Result {
         do { return try body() } catch {
             var cause = error as? StoreError
@@ -49,6 +49,7 @@ package struct TargetDisk {
             case .noSpace?, .system?, .poisoned?, .mapFull?: break
             default: throw error
             }
+
             if cause == .noSpace || freeBytes < Self.roomBytesMin { throw full("it became full") }
             throw failure(error)
         }

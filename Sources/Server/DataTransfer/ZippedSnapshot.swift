@@ -6,7 +6,8 @@ import MartletSystemIO
 /// A ZIP archive with one snapshot, as `k3s etcd-snapshot save --compress` writes it. The format is that of PKWARE's
 /// APPNOTE, section 4, with ZIP64 for files beyond 4 GiB.
 ///
-/// Memory does not depend on the archive. No more is written than the archive declares, and nothing unless that fits.
+/// Memory use does not depend on the archive. Unpacking writes no more than the archive declares, and starts only if
+/// the disk has room for that much.
 struct ZippedSnapshot {
     private static let chunkBytes = 1 << 20
     /// The end record, the longest comment, and the ZIP64 locator before them.
@@ -34,6 +35,7 @@ struct ZippedSnapshot {
         var offset = start
         let notOne = problem("holds several files; unpack the snapshot with unzip")
         guard entryCount <= Self.entriesMax else { throw notOne }
+
         var headerOffset: Int?
         for _ in 0..<entryCount {
             let entry = try record(at: offset, count: 46, signature: 0x0201_4b50)
@@ -41,14 +43,17 @@ struct ZippedSnapshot {
             let rest = try archive.read(count: nameBytes + extraBytes, at: offset + 46).array
             offset += 46 + nameBytes + extraBytes + Self.number(entry, 32, 2)
             if rest.prefix(nameBytes).last == UInt8(ascii: "/") { continue }
+
             guard headerOffset == nil else { throw notOne }
             guard Self.number(entry, 8, 2) & 1 == 0, [0, 8].contains(Self.number(entry, 10, 2)) else {
                 throw problem("is encrypted, or compressed with another method than deflate; unpack it with unzip")
             }
+
             (isDeflated, checksum) = (Self.number(entry, 10, 2) == 8, Self.number(entry, 16, 4))
             let values = Self.widened([24, 20, 42].map { Self.number(entry, $0, 4) }, Array(rest.dropFirst(nameBytes)))
             (sizeBytes, packedBytes, headerOffset) = (values[0], values[1], values[2])
         }
+
         guard let headerOffset else { throw problem("holds no file") }
         let header = try record(at: headerOffset, count: 30, signature: 0x0403_4b50)
         dataOffset = headerOffset + 30 + Self.number(header, 26, 2) + Self.number(header, 28, 2)
@@ -66,18 +71,22 @@ struct ZippedSnapshot {
         guard try files.freeBytes(directory.path) > UInt64(sizeBytes) else {
             throw problem("needs \(sizeBytes) free bytes in \(parent); set TMPDIR to a directory with more space")
         }
+
         let file = try files.open(directory.path("snapshot"), .createExclusive)
         directory.remove()
+
         var (writtenBytes, sum) = (0, crc32(0, nil, 0))
         let noSnapshot = problem("holds a file that is not a snapshot")
         try forEachChunk { chunk in
             guard chunk.count <= sizeBytes - writtenBytes else { throw damaged }
             try file.write(chunk, at: writtenBytes)
             sum = crc32(sum, chunk.bindMemory(to: UInt8.self).baseAddress, UInt32(chunk.count))
+
             let wasJudged = writtenBytes >= min(sizeBytes, Self.chunkBytes)
             writtenBytes += chunk.count
             if !wasJudged, writtenBytes >= min(sizeBytes, Self.chunkBytes), try !isSnapshot(file) { throw noSnapshot }
         }
+
         guard writtenBytes == sizeBytes, Int(sum) == checksum else { throw damaged }
         file.path = archive.path
         return file
@@ -93,12 +102,16 @@ struct ZippedSnapshot {
             stream.deallocate()
             output.deallocate()
         }
+
+        // Negative window bits select raw deflate, without zlib's header.
         let status = inflateInit2_(stream, -15, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
         invariant(status == Z_OK, "zlib: cannot start")
+
         for offset in stride(from: 0, to: packedBytes, by: Self.chunkBytes) {
             let chunk = try archive.read(count: min(Self.chunkBytes, packedBytes - offset), at: dataOffset + offset)
             try chunk.withUnsafeBytes { input in
                 guard isDeflated else { return try body(input) }
+
                 stream.pointee.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: UInt8.self).baseAddress)
                 stream.pointee.avail_in = UInt32(input.count)
                 repeat {
@@ -118,6 +131,7 @@ struct ZippedSnapshot {
         let tail = try archive.read(count: Self.tailBytesMax, at: max(0, archiveBytes - Self.tailBytesMax)).array
         let end = stride(from: tail.count - 22, through: 0, by: -1).first { Self.number(tail, $0, 4) == 0x0605_4b50 }
         guard let end else { throw damaged }
+
         guard end >= 20, Self.number(tail, end - 20, 4) == 0x0706_4b50 else {
             return (Self.number(tail, end + 10, 2), Self.number(tail, end + 16, 4))
         }
@@ -137,6 +151,7 @@ struct ZippedSnapshot {
         var offset = 0
         while offset + 4 <= extra.count, number(extra, offset, 2) != 1 { offset += 4 + number(extra, offset + 2, 2) }
         offset += 4
+
         return values.map { value in
             guard value == 0xffff_ffff, offset + 8 <= extra.count else { return value }
             defer { offset += 8 }

@@ -8,7 +8,7 @@ import MartletSystemIO
 import MartletWire
 import MartletWriteAheadLog
 
-/// Makes a new data directory from what is intact in a stopped member's store and log. The source is only read.
+/// Creates a new data directory from what is intact in a stopped member's store and log. The source is only read.
 ///
 /// The newest record of each key goes into a temporary store. A damaged one is looked up in the log (`ValueSearch`). The
 /// rest of the log is applied (`SalvageReplay`), and the result is restored like any store. Its history may have holes, so
@@ -46,6 +46,7 @@ package final class Salvage {
         let isInPlace =
             target.map { [files] in files.resolved($0.layout.store) == files.resolved(paths.store) } ?? false
         if let target, isInPlace, logDirectory.isEmpty { paths.log = target.log }
+
         // The member would start with its old log and the new store.
         if let target, isInPlace, !logDirectory.isEmpty, target.logFlag.isEmpty,
             files.resolved(paths.log) != files.resolved(target.log)
@@ -54,12 +55,14 @@ package final class Salvage {
                 "--replace must replace the member's log too: give --wal-dir \(logDirectory) instead of "
                     + "--salvage-wal-dir. If that is only a copy, keep the flag and add --wal-dir \(target.log)")
         }
+
         self.logDirectory = paths.log
         self.progress = progress
         lock =
             try !isInPlace && files.isDirectory(storeDirectory) ? try AdvisoryLock(storeDirectory, isShared: true) : nil
         let file = try files.isReachable(paths.store) ? try files.openSkippingDamage(paths.store) : nil
         self.file = file
+
         progress("examining the store", 0, nil)
         let start = (try? WriteAheadLog.origin(in: paths.log, files))?.start
         let found = try file.flatMap { file in
@@ -67,6 +70,7 @@ package final class Salvage {
                 try file.read(count: $0.count, at: $0.lowerBound)
             }
         }
+
         if let found {
             source = found
         } else if let start, try files.isDirectory(path) {
@@ -76,6 +80,7 @@ package final class Salvage {
             let problem = file == nil ? "does not exist" : "is not a store of Martlet, or too little of it is left"
             throw TransferError("there is nothing to salvage: \(paths.store) \(problem)")
         }
+
         for record in source.records { newest[record.listed.key] = record }
     }
 
@@ -91,6 +96,7 @@ package final class Salvage {
         } else {
             paths = (path, parentDirectory(of: path) + "/../wal")
         }
+
         guard logFlag.isEmpty else {
             guard try WriteAheadLog.exists(in: logFlag, files) else { throw TransferError("\(logFlag) holds no log") }
             return (paths.store, logFlag)
@@ -98,7 +104,7 @@ package final class Salvage {
         return paths
     }
 
-    /// `DirectoryReplacement` has put the old files back if it could.
+    /// Throws if an interrupted restore has left a mixture of files, which `DirectoryReplacement` has not rolled back.
     private static func refuseMixture(in layout: DataLayout) throws {
         let marker = layout.earlierRestorePart
         guard try SystemFileSystem().isReachable(marker) else { return }
@@ -123,8 +129,9 @@ package final class Salvage {
         var options = LMDBOptions()
         options.isSyncOff = true
         let backend = try LMDBBackend.open(path: directory.path(SnapshotInstall.storeFileName), options: options)
-        // The open file outlives its name, so no copy of the keys stays however the process ends.
+        // The open file outlives its name, so no copy of the keys remains, even after a crash.
         directory.remove()
+
         try rebuild(in: backend)
         var plan = plan
         var saved = try SavedSnapshot(
@@ -132,8 +139,10 @@ package final class Salvage {
         guard saved.image.appliedIndex > .zero else {
             throw TransferError("there is nothing to salvage: the store holds no data")
         }
+
         // The old backups may have what is lost here, so the new cluster must not count as their successor (`Ancestor`).
         if !report.isComplete { saved.image.appliedIndex = Bootstrap.position.index }
+
         try complete(saved, &plan)
         plan.marksCompacted = true
         return try saved.restore(plan)
@@ -151,6 +160,7 @@ package final class Salvage {
         let isLogWhole = source.summary.appliedIndex == Bootstrap.position.index
         replay.lacksWrites = source.unknownCount > 0 || isStoreLost && !isLogWhole
         replay.lacksMeta = !source.metaGaps.isEmpty || isStoreLost
+
         if isStoreLost {
             let lost = isLogWhole ? "that came from a restore or a conversion" : "from before the log's first entry"
             report.warnings.append(
@@ -165,6 +175,7 @@ package final class Salvage {
         if replay.memberCount > 1 {
             report.warnings.append("the member was one of \(replay.memberCount): the others may have later writes")
         }
+
         try applyTail(&replay)
         try replay.finish(&report)
     }
@@ -181,10 +192,12 @@ package final class Salvage {
                     + "another directory")
             return search
         }
+
         let summary = source.summary
         let isSearchNeeded = newest.values.contains { $0.place == nil }
         var highest = LogIndex.zero
         let log = try LogSalvage(in: logDirectory, files, open: files.openSkippingDamage) { entry, isIntact in
+            // An entry that repeats an index replaces the log from that index on.
             if entry.index <= highest { tail = tail.filter { $0.key < entry.index } }
             highest = entry.index
             if entry.index <= summary.appliedIndex {
@@ -194,11 +207,13 @@ package final class Salvage {
                 tail[entry.index] = (entry, isIntact)
             }
         }
+
         if let own = source.meta[MetaKeys.cluster].flatMap(MetaKeys.parseBigEndian),
             let other = log.metadata?.clusterID, own != other
         {
             throw TransferError("the log in \(logDirectory) belongs to another cluster than the store: move it aside")
         }
+
         lastIndex = log.lastIndex
         if !log.knowsEnd { report.warnings.append("the log may have lost its end, and with it the last writes") }
         return search
@@ -215,9 +230,11 @@ package final class Salvage {
                 try replay.apply(found.entry)
                 continue
             }
+
             try replay.skip(found?.entry)
             if found == nil { missingCount += 1 } else { damagedCount += 1 }
         }
+
         if damagedCount > 0 {
             report.warnings.append(
                 "damaged entries of the log were left out (\(damagedCount)): their keys are listed as far as they can "
@@ -240,6 +257,7 @@ package final class Salvage {
         // The newest intact record of each damaged key since its creation.
         var earlier: [Bytes: LMDBSalvage.Record] = [:]
         var batch = PersistBatch()
+
         for (number, record) in source.records.enumerated() {
             let listed = record.listed
             guard let last = newest[listed.key], !last.listed.version.isTombstone else { continue }
@@ -248,6 +266,7 @@ package final class Salvage {
                 if last.place == nil, record.place != nil, isSameKey { earlier[listed.key] = record }
                 continue
             }
+
             let bytes: Bytes
             if let place = record.place {
                 bytes = try read(place, of: record)
@@ -258,19 +277,22 @@ package final class Salvage {
                 bytes = listed.encoded(value: placeholder)
                 fallbacks.updateValue(try earlier[listed.key].flatMap(value), forKey: listed.key)
             }
+
             batch.imageRecords.append(
                 ImageRecord(revision: listed.revision, isTombstone: false, frame: bytes, start: 0, count: bytes.count))
             batch.recordBytes += bytes.count
+
             guard batch.recordBytes >= Self.commitBytes else { continue }
             try backend.commit(batch)
             batch = PersistBatch()
             progress("copying", number, source.records.count)
         }
+
         try backend.commit(batch)
         return fallbacks
     }
 
-    /// Reads a record that was intact. A failing disk may answer differently the second time.
+    /// Reads a record that was intact, and checks it again, because a failing disk may return other bytes this time.
     private func read(_ place: Range<Int>, of record: LMDBSalvage.Record) throws -> Bytes {
         let bytes = try file?.read(count: place.count, at: place.lowerBound) ?? Bytes()
         let checksum = bytes.withUnsafeBytes { RecordChecksum.of(record.listed.revision, isTombstone: false, $0) }
@@ -290,13 +312,15 @@ package final class Salvage {
         func isDamaged(_ prefix: Bytes) -> Bool { source.metaGaps.contains { $0.mayHold(prefix) } }
         var meta = source.meta
         for entry in ImageRestart.firstEntries where meta[entry.key] == nil { meta[entry.key] = entry.value }
+
         if isDamaged(MetaKeys.leasePrefix) {
             report.warnings.append("leases may be lost: their keys stay, and do not expire")
         }
         if isDamaged("auth/") {
             report.warnings.append("users, roles or the authentication setting may be lost: check them before use")
         }
-        // In doubt the data stay closed, as long as somebody can still open them.
+
+        // If the setting is lost, authentication is enabled, provided that the user root exists and can still log in.
         let root = Array("\n\u{4}root".utf8)
         if meta[MetaKeys.authEnabled] == nil, isDamaged(MetaKeys.authEnabled),
             meta.contains(where: {
@@ -306,6 +330,7 @@ package final class Salvage {
             meta[MetaKeys.authEnabled] = Bytes([1])
             report.warnings.append("authentication is enabled, because the store no longer says whether it was")
         }
+
         return meta.sorted { $0.key < $1.key }.map { MetaChange(key: $0.key, value: $0.value) }
     }
 }

@@ -7,8 +7,9 @@ import Synchronization
 
 /// Applies the end of a damaged log to a salvaged store.
 ///
-/// A key whose value is lost has a *placeholder* meanwhile, with the right revisions. So later transactions on the key go
-/// the way they went, and often write it again. At the end, a placeholder gives way to the key's last known value.
+/// During the replay, a key whose value is lost has a *placeholder* with the right revisions. Later transactions on the
+/// key therefore take their original branch, and often write it again. At the end, each remaining placeholder is
+/// replaced with the key's last known value.
 struct SalvageReplay {
     private static let commitBytes = 8 << 20
 
@@ -19,9 +20,9 @@ struct SalvageReplay {
     /// The keys that have had a placeholder, and their last known values.
     private var fallbacks: [Bytes: Bytes?]
     private var uncertain = Set<Bytes>()
-    /// True once writes are missing, so that conditions may go another way than they did.
+    /// True once writes are missing, so that a transaction may take another branch than it originally did.
     var lacksWrites = false
-    /// True if leases, users or roles are missing, so that requests may be refused that were not.
+    /// True if leases, users or roles are missing, so that a request may be refused that originally succeeded.
     var lacksMeta = false
 
     init(_ backend: any Backend, placeholder: Bytes, fallbacks: [Bytes: Bytes?]) throws {
@@ -40,6 +41,7 @@ struct SalvageReplay {
         let writes = LoggedWrites(entry)
         let isBlind = try writes.comparedKeys.contains { try current($0)?.value == placeholder }
         let outcome = try close(entry.kind == .normal ? entry.payload : Bytes())
+
         if case .refused = outcome {
             if lacksMeta || lacksWrites { uncertain.formUnion(writes.keys) }
         } else if writes.isConditional {
@@ -64,11 +66,13 @@ struct SalvageReplay {
     /// Replaces the placeholders, persists the store, and completes the report.
     mutating func finish(_ report: inout SalvageReport) throws {
         for key in uncertain { report.fates[key] = .uncertain }
+
         var changes: [(key: Bytes, value: Bytes?)] = []
         for (key, value) in fallbacks.sorted(by: { $0.key < $1.key }) where try current(key)?.value == placeholder {
             report.fates[key] = value == nil ? .lost : .older
             changes.append((key, value))
         }
+
         try write(changes)
         try persist()
         report.keyCount = store.numbers().keys
@@ -96,6 +100,7 @@ struct SalvageReplay {
                 }
             }
         }
+
         _ = try close(Bytes())
     }
 

@@ -17,7 +17,7 @@ struct ValueSearch {
 
     private let newest: [Bytes: LMDBSalvage.Record]
     private var proven: [Bytes: Bytes] = [:]
-    // The last two cases need a log without a gap, so these hold only what has come since the last one.
+    // The last two cases need a log without a gap, so these properties cover only the entries since the last gap.
     private var unconditional: [Bytes: Bytes] = [:]
     private var candidates: [Bytes: [Candidate]] = [:]
     private var landmarks: [(index: LogIndex, revision: Revision)] = []
@@ -34,6 +34,7 @@ struct ValueSearch {
             landmarks = []
         }
         last = entry.index
+
         let writes = LoggedWrites(entry)
         for key in writes.keys { unconditional[key] = nil }
         for put in writes.puts {
@@ -41,6 +42,7 @@ struct ValueSearch {
                 case let bytes = record.listed.encoded(value: put.value),
                 bytes.count == record.listed.version.recordBytes
             else { continue }
+
             let revision = record.listed.revision
             let matches =
                 bytes.withUnsafeBytes { RecordChecksum.of(revision, isTombstone: false, $0) } == record.checksum
@@ -60,8 +62,10 @@ struct ValueSearch {
     /// - Parameter applied: the store's last entry.
     func value(of record: ListedRecord, applied: LogIndex) -> Bytes? {
         if let value = proven[record.key] { return value }
+
         guard last == applied else { return nil }
         if let value = unconditional[record.key] { return value }
+
         guard let candidates = candidates[record.key],
             let start = landmarks.last(where: { $0.revision.main < record.revision.main })?.index
         else { return nil }
