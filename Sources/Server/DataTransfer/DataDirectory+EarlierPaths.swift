@@ -53,10 +53,10 @@ extension DataDirectory {
     /// archived only the earlier paths, which hold no data. A member that was wiped by removing `member` still has its
     /// lock file.
     func refuseBareLinks() throws(IOError) {
-        guard try files.kind(of: layout.lock) == nil, try files.kind(of: layout.member) == nil,
-            hasLinkToLog || files.linkTarget(layout.earlierStore)?.hasSuffix("member/snap/db") == true,
-            try !files.isReachable(layout.earlierStore)
-        else { return }
+        guard try files.kind(of: layout.lock) == nil, try files.kind(of: layout.member) == nil else { return }
+
+        let hasSymlinks = hasLinkToLog || files.linkTarget(layout.earlierStore)?.hasSuffix("member/snap/db") == true
+        guard hasSymlinks, try !files.isReachable(layout.earlierStore) else { return }
 
         throw IOError(
             .exists, layout.member, errno: ENOENT,
@@ -72,7 +72,10 @@ extension DataDirectory {
         if try files.kind(of: layout.member) == .file { return true }
 
         // With `--wal-dir DATA/member/wal`, these versions have their log in `member`.
-        if try holdsLog(layout.defaultLog), logFlag.isEmpty || hasSeparateLog || !holdsLogOfMartlet { return false }
+        if try holdsLog(layout.defaultLog) {
+            let isOwnLogByFlag = !logFlag.isEmpty && !hasSeparateLog && holdsLogOfMartlet
+            guard isOwnLogByFlag else { return false }
+        }
         return try !files.exists(explanationPath)
     }
 

@@ -107,7 +107,8 @@ package struct DataDirectory {
 
     /// Throws if Martlet's log has lost its store. Opening would create an empty store in the place of the right one.
     package func refuseLogWithoutStore() throws {
-        guard try !files.isReachable(layout.store) || files.size(layout.store) == 0, try holdsLog(log) else { return }
+        let isStoreMissing = try !files.isReachable(layout.store) || files.size(layout.store) == 0
+        guard isStoreMissing, try holdsLog(log) else { return }
 
         var error = StartError(
             "\(log) holds a member's log, but its store \(layout.store) is missing or empty. If you still have the "

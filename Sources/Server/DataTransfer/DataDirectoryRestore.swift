@@ -173,16 +173,20 @@ package enum DataDirectoryRestore {
             return try fileSystem.list(path).allSatisfy { name in
                 if ["member", "snap", "wal", "store"].contains(name) { return isEmpty("\(path)/\(name)", fileSystem) }
                 if name == "README" { return path.hasSuffix("/store") }
-                return ["lost+found", "lock"].contains(name) || name.hasPrefix("etcd-files")
-                    || name.hasPrefix("martlet-files") || name.hasPrefix(DirectoryReplacement.keptPrefix)
-                    || (try? fileSystem.exists("\(path)/\(name)")) == false
+                if ["lost+found", "lock"].contains(name) { return true }
+
+                let keptPrefixes = ["etcd-files", "martlet-files", DirectoryReplacement.keptPrefix]
+                if keptPrefixes.contains(where: { name.hasPrefix($0) }) { return true }
+
+                let isDanglingSymlink = (try? fileSystem.exists("\(path)/\(name)")) == false
+                return isDanglingSymlink
             }
         } catch { return false }
     }
 
     private static func restart(_ plan: Plan, _ image: Image) throws(StartError) -> ImageRestart {
-        let (revision, isOver) = image.currentRevision.addingReportingOverflow(plan.revisionBump)
-        guard !isOver, plan.revisionBump >= 0 else {
+        let (revision, hasOverflowed) = image.currentRevision.addingReportingOverflow(plan.revisionBump)
+        guard !hasOverflowed, plan.revisionBump >= 0 else {
             throw StartError("revision \(image.currentRevision) cannot be bumped by \(plan.revisionBump)")
         }
         return ImageRestart(
@@ -274,11 +278,10 @@ package enum DataDirectoryRestore {
     private static func replaceCluster(
         _ meta: inout [MetaChange], _ members: [ClusterMember], _ clusterID: UInt64
     ) {
+        let keys = [MetaKeys.cluster, MetaKeys.installed, MetaKeys.bootstrap, MetaKeys.terms, MetaKeys.downgrade]
         let prefixes = [MetaKeys.memberPrefix, MetaKeys.removedPrefix, MetaKeys.alarmPrefix]
         meta.removeAll { entry in
-            entry.key == MetaKeys.cluster || entry.key == MetaKeys.installed || entry.key == MetaKeys.bootstrap
-                || entry.key == MetaKeys.terms || entry.key == MetaKeys.downgrade
-                || prefixes.contains { entry.key.array.starts(with: $0.array) }
+            keys.contains(entry.key) || prefixes.contains { entry.key.array.starts(with: $0.array) }
         }
 
         meta.append(MetaChange(key: MetaKeys.cluster, value: Bytes(MetaKeys.bigEndian(clusterID))))

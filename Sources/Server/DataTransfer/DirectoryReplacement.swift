@@ -163,8 +163,9 @@ package final class DirectoryReplacement {
             guard try files.isReachable(parent) else { return [] }
             let names = try files.names(in: parent).sorted().filter { name in
                 let path = files.resolved("\(parent)/\(name)") + "/"
-                return ![Self.newDataName, Self.newLogName, "lost+found", "lock"].contains(name)
-                    && !name.hasPrefix(Self.keptPrefix) && !used.contains { ($0 + "/").hasPrefix(path) }
+                let isReserved = [Self.newDataName, Self.newLogName, "lost+found", "lock"].contains(name)
+                let containsUsedDirectory = used.contains { ($0 + "/").hasPrefix(path) }
+                return !isReserved && !name.hasPrefix(Self.keptPrefix) && !containsUsedDirectory
             }
             return names.map { ("\(parent)/\($0)", "\(relativePath)/\($0)") }
         }
@@ -185,7 +186,12 @@ package final class DirectoryReplacement {
 
         // Certificates without the CA's key would expire, and no other member could join.
         let hasCertificates = isPresent(layout.member + "/pki")
-        let relativePaths = hasAuthority ? ["member/pki/peers"] : hasCertificates ? ["member/pki", "pki"] : []
+        var relativePaths: [String] = []
+        if hasAuthority {
+            relativePaths = ["member/pki/peers"]
+        } else if hasCertificates {
+            relativePaths = ["member/pki", "pki"]
+        }
         paths += relativePaths.map { ("\(layout.directory)/\($0)", $0) }
 
         // The log and the store may share a directory, so a file may be listed twice.
@@ -263,7 +269,7 @@ package final class DirectoryReplacement {
     private func isPresent(_ path: String) -> Bool { (try? files.kind(of: path)) != nil }
 
     private static func owner(of path: String) -> uid_t? {
-        var about = stat()
-        return stat(path, &about) == 0 ? about.st_uid : nil
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_uid : nil
     }
 }

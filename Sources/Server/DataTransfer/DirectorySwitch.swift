@@ -122,8 +122,8 @@ struct DirectorySwitch {
     }
 
     private static func isBesideStore(_ name: String) -> Bool {
-        [".snap", ".snap.db", "-lock", ".mdb", ".damaged"].contains(where: name.hasSuffix) && name != "data.mdb"
-            || name == "damaged"
+        let hasKnownSuffix = [".snap", ".snap.db", "-lock", ".mdb", ".damaged"].contains(where: name.hasSuffix)
+        return (hasKnownSuffix && name != "data.mdb") || name == "damaged"
     }
 
     static func isFileOfLog(_ name: String) -> Bool {
@@ -175,7 +175,8 @@ struct DirectorySwitch {
     /// Gives a directory of old files its final name. The files of earlier switches stay.
     func keep(_ path: String) throws -> String {
         let base = parentDirectory(of: path) + "/" + keptName
-        var (name, number) = (base, 1)
+        var name = base
+        var number = 1
         while try files.exists(name) {
             number += 1
             name = "\(base).\(number)"

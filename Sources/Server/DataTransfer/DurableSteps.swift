@@ -97,7 +97,8 @@ struct DurableSteps {
         try beforeChange()
 
         do {
-            let (source, target) = (try files.open(path, .readOnly), try files.open(part, .createExclusive))
+            let source = try files.open(path, .readOnly)
+            let target = try files.open(part, .createExclusive)
             let size = try source.size()
             if keepsHoles { try target.truncate(size) } else { try target.preallocate(size) }
 

@@ -25,7 +25,8 @@ struct EarlierSwitch {
     private func recover() throws -> Bool {
         guard try files.exists(work) else { return false }
 
-        let (steps, flag) = (directory.steps, directory.logFlag)
+        let steps = directory.steps
+        let flag = directory.logFlag
         let logWork = "\(flag)/log-\(direction.rawValue)"
         guard try isDecided() else {
             if !flag.isEmpty { try steps.removeTree(logWork) }

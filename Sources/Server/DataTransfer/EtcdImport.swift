@@ -17,7 +17,8 @@ package struct EtcdImport {
 
     /// Reads etcd's files, and keeps etcd from opening them. Returns nil while an etcd runs on them.
     package init?(_ directory: DataDirectory, options: EtcdDirectory.Options) throws {
-        let (layout, log) = (directory.layout, directory.log)
+        let layout = directory.layout
+        let log = directory.log
         guard let lock = try EtcdLock(store: layout.store, logDirectory: log) else { return nil }
 
         // Only a whole header shows a log of Martlet. The log that `migrate to-etcd` writes can be shorter than one.

@@ -64,9 +64,10 @@ struct LayoutMove {
         guard try !directory.hasUnusedData(), try directory.content() == .nothing else { return }
         if try hasNotice() { try steps.remove(layout.member) }
 
-        guard isPlaced(layout.earlierSnap) || movesLog && isPlaced(layout.earlierLog) else { return }
+        let hasChosenDisk = isSymlinkOrMount(layout.earlierSnap) || (movesLog && isSymlinkOrMount(layout.earlierLog))
+        guard hasChosenDisk else { return }
         try steps.createDirectory(layout.member)
-        try linkPlacedDirectories(in: layout.member)
+        try linkChosenDisks(in: layout.member)
     }
 
     private func hasNotice() throws -> Bool {
@@ -101,10 +102,10 @@ struct LayoutMove {
     }
 
     private func fill(_ member: String) throws {
-        try linkPlacedDirectories(in: member)
+        try linkChosenDisks(in: member)
 
-        let directories =
-            [member + "/snap"] + (try movesLog && files.isDirectory(layout.earlierLog) ? [member + "/wal"] : [])
+        var directories = [member + "/snap"]
+        if movesLog, try files.isDirectory(layout.earlierLog) { directories.append(member + "/wal") }
         for path in directories where try !files.isDirectory(path) {
             try steps.createDirectory(path)
             try files.giveToOwner(of: layout.earlierSnap, path)
@@ -115,16 +116,17 @@ struct LayoutMove {
         }
     }
 
-    private func isPlaced(_ path: String) -> Bool { files.linkTarget(path) != nil || files.isMountPoint(path) }
+    private func isSymlinkOrMount(_ path: String) -> Bool { files.linkTarget(path) != nil || files.isMountPoint(path) }
 
-    private func linkPlacedDirectories(in member: String) throws {
+    private func linkChosenDisks(in member: String) throws {
         for (name, path) in [("snap", layout.earlierSnap)] + (movesLog ? [("wal", layout.earlierLog)] : [])
-        where isPlaced(path) {
+        where isSymlinkOrMount(path) {
             // A relative symlink stays valid when the data directory is mounted at another path.
-            let isNear = files.linkTarget(path) == nil && files.linkTarget(member) == nil
+            let canBeRelative = files.linkTarget(path) == nil && files.linkTarget(member) == nil
             try steps.removeIfEmpty("\(member)/\(name)")
             try steps.link(
-                "\(member)/\(name)", to: isNear ? ".." + path.dropFirst(layout.directory.count) : files.resolved(path))
+                "\(member)/\(name)",
+                to: canBeRelative ? ".." + path.dropFirst(layout.directory.count) : files.resolved(path))
         }
     }
 

@@ -42,7 +42,8 @@ struct ReplacementJournal {
     func rollBack(log: String) throws -> Bool {
         guard isTrusted, let steps = try read() else { return false }
 
-        let (old, new) = (steps.old, steps.new)
+        let old = steps.old
+        let new = steps.new
         let roots = [layout.directory + "/", files.resolved(log) + "/"]
         guard (old.keys + new + steps.directories).allSatisfy({ roots.contains(where: $0.hasPrefix) }) else {
             return false
@@ -74,8 +75,8 @@ struct ReplacementJournal {
     /// True if the journal is a regular file of this process's user. The member's user can write to the directory, and
     /// must not choose what root renames.
     private var isTrusted: Bool {
-        var about = stat()
-        return lstat(path, &about) == 0 && about.st_mode & S_IFMT == S_IFREG && about.st_uid == geteuid()
+        var status = stat()
+        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && status.st_uid == geteuid()
     }
 
     private func read() throws -> Steps? {

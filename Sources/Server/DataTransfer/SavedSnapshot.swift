@@ -36,8 +36,11 @@ package struct SavedSnapshot {
         file: any File, image: DataDirectoryRestore.Image, progress: @escaping TransferProgress,
         fill: @escaping (any Backend, DataDirectoryRestore.Adjustment) throws -> Void
     ) {
-        (name, self.image, self.progress) = (file.path, image, progress)
-        (content, checksHash) = (.foreign(fill), false)
+        name = file.path
+        self.image = image
+        self.progress = progress
+        content = .foreign(fill)
+        checksHash = false
     }
 
     /// Describes an open store that nobody writes any more.

@@ -44,7 +44,8 @@ extension StoreFile {
         // The open copy outlives its name, so it does not stay if the process is killed.
         directory.remove()
 
-        let (writer, restore): (SnapshotWriter, SnapshotRestore) = (try makeWriter(), try SnapshotRestore(into: copy))
+        let writer: SnapshotWriter = try makeWriter()
+        let restore: SnapshotRestore = try SnapshotRestore(into: copy)
         while let chunk = try writer.nextChunk(compressing: false) { try restore.append(chunk) }
         _ = try restore.finish()
 

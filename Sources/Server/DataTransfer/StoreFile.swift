@@ -19,10 +19,10 @@ struct StoreFile {
     /// - Throws: if the file cannot be opened, for example while a member runs on it.
     init(path: String, logDirectory: String = "") throws {
         let files = SystemFileSystem()
-        let ends = [path, files.resolved(path)]
-        if let own = ends.first(where: { $0.hasSuffix("/" + SnapshotInstall.storeFileName) }) {
+        let paths = [path, files.resolved(path)]
+        if let own = paths.first(where: { $0.hasSuffix("/" + SnapshotInstall.storeFileName) }) {
             lock = try AdvisoryLock(parentDirectory(of: own), isShared: true)
-        } else if let own = ends.first(where: { $0.hasSuffix("/" + Self.earlierEnd) }),
+        } else if let own = paths.first(where: { $0.hasSuffix("/" + Self.earlierEnd) }),
             case let layout = DataLayout(parentDirectory(of: parentDirectory(of: own))), try files.exists(layout.lock)
         {
             // A directory that cannot be written has no member running on it.
@@ -42,7 +42,8 @@ struct StoreFile {
 
     /// Finds a member's store under the path of the other layout. Returns any other path unchanged.
     static func locate(_ path: String) -> String {
-        let (files, end) = (SystemFileSystem(), "member/snap/" + SnapshotInstall.storeFileName)
+        let files = SystemFileSystem()
+        let end = "member/snap/" + SnapshotInstall.storeFileName
         guard (try? files.isReachable(path)) == false else { return path }
 
         for (given, other) in [(earlierEnd, end), (end, earlierEnd)] where path.hasSuffix(given) {

@@ -9,13 +9,13 @@ extension SystemFileSystem {
 
     /// The kind of the file at this path, without following a symlink; nil if there is none.
     func kind(of path: String) throws(IOError) -> Kind? {
-        var about = stat()
-        guard lstat(path, &about) == 0 else {
+        var status = stat()
+        guard lstat(path, &status) == 0 else {
             if errno == ENOENT || errno == ENOTDIR { return nil }
             throw IOError(.exists, path, errno: errno)
         }
 
-        switch about.st_mode & S_IFMT {
+        switch status.st_mode & S_IFMT {
         case S_IFDIR: return .directory
         case S_IFLNK: return .link
         default: return .file
@@ -58,7 +58,9 @@ extension SystemFileSystem {
     func haveEqualContents(_ path: String, _ otherPath: String) throws(IOError) -> Bool {
         guard try isReachable(otherPath), try size(path) == size(otherPath) else { return false }
 
-        let (file, other, chunkBytes) = (try open(path, .readOnly), try open(otherPath, .readOnly), 1 << 20)
+        let file = try open(path, .readOnly)
+        let other = try open(otherPath, .readOnly)
+        let chunkBytes = 1 << 20
         for offset in stride(from: 0, to: try file.size(), by: chunkBytes)
         where try file.read(count: chunkBytes, at: offset) != other.read(count: chunkBytes, at: offset) {
             return false
@@ -69,9 +71,9 @@ extension SystemFileSystem {
     /// If this process runs as root, gives `path` and the files in it to the owner of `model`, so that the server's
     /// user can open them.
     func giveToOwner(of model: String, _ path: String) throws {
-        var about = stat()
-        guard geteuid() == 0, stat(model, &about) == 0, about.st_uid != 0 else { return }
-        guard lchown(path, about.st_uid, about.st_gid) == 0 || errno == EPERM else {
+        var status = stat()
+        guard geteuid() == 0, stat(model, &status) == 0, status.st_uid != 0 else { return }
+        guard lchown(path, status.st_uid, status.st_gid) == 0 || errno == EPERM else {
             throw TransferError("chown \(path): \(errorText(errno))")
         }
 

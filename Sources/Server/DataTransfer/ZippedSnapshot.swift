@@ -39,19 +39,26 @@ struct ZippedSnapshot {
         var headerOffset: Int?
         for _ in 0..<entryCount {
             let entry = try record(at: offset, count: 46, signature: 0x0201_4b50)
-            let (nameBytes, extraBytes) = (Self.number(entry, 28, 2), Self.number(entry, 30, 2))
+            let nameBytes = Self.number(entry, 28, 2)
+            let extraBytes = Self.number(entry, 30, 2)
             let rest = try archive.read(count: nameBytes + extraBytes, at: offset + 46).array
             offset += 46 + nameBytes + extraBytes + Self.number(entry, 32, 2)
             if rest.prefix(nameBytes).last == UInt8(ascii: "/") { continue }
 
             guard headerOffset == nil else { throw notOne }
-            guard Self.number(entry, 8, 2) & 1 == 0, [0, 8].contains(Self.number(entry, 10, 2)) else {
+            let isEncrypted = Self.number(entry, 8, 2) & 1 != 0
+            // Method 0 stores the file as it is, and method 8 is deflate.
+            let method = Self.number(entry, 10, 2)
+            guard !isEncrypted, [0, 8].contains(method) else {
                 throw problem("is encrypted, or compressed with another method than deflate; unpack it with unzip")
             }
 
-            (isDeflated, checksum) = (Self.number(entry, 10, 2) == 8, Self.number(entry, 16, 4))
+            isDeflated = method == 8
+            checksum = Self.number(entry, 16, 4)
             let values = Self.widened([24, 20, 42].map { Self.number(entry, $0, 4) }, Array(rest.dropFirst(nameBytes)))
-            (sizeBytes, packedBytes, headerOffset) = (values[0], values[1], values[2])
+            sizeBytes = values[0]
+            packedBytes = values[1]
+            headerOffset = values[2]
         }
 
         guard let headerOffset else { throw problem("holds no file") }
@@ -75,7 +82,8 @@ struct ZippedSnapshot {
         let file = try files.open(directory.path("snapshot"), .createExclusive)
         directory.remove()
 
-        var (writtenBytes, sum) = (0, crc32(0, nil, 0))
+        var writtenBytes = 0
+        var sum = crc32(0, nil, 0)
         let noSnapshot = problem("holds a file that is not a snapshot")
         try forEachChunk { chunk in
             guard chunk.count <= sizeBytes - writtenBytes else { throw damaged }
@@ -115,7 +123,8 @@ struct ZippedSnapshot {
                 stream.pointee.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: UInt8.self).baseAddress)
                 stream.pointee.avail_in = UInt32(input.count)
                 repeat {
-                    (stream.pointee.next_out, stream.pointee.avail_out) = (output, UInt32(Self.chunkBytes))
+                    stream.pointee.next_out = output
+                    stream.pointee.avail_out = UInt32(Self.chunkBytes)
                     guard [Z_OK, Z_STREAM_END, Z_BUF_ERROR].contains(inflate(stream, Z_NO_FLUSH)) else { throw damaged }
                     try body(
                         UnsafeRawBufferPointer(start: output, count: Self.chunkBytes - Int(stream.pointee.avail_out)))

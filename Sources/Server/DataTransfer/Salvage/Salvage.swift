@@ -58,8 +58,8 @@ package final class Salvage {
 
         self.logDirectory = paths.log
         self.progress = progress
-        lock =
-            try !isInPlace && files.isDirectory(storeDirectory) ? try AdvisoryLock(storeDirectory, isShared: true) : nil
+        let needsLock = try !isInPlace && files.isDirectory(storeDirectory)
+        lock = needsLock ? try AdvisoryLock(storeDirectory, isShared: true) : nil
         let file = try files.isReachable(paths.store) ? try files.openSkippingDamage(paths.store) : nil
         self.file = file
 
@@ -321,16 +321,19 @@ package final class Salvage {
         }
 
         // If the setting is lost, authentication is enabled, provided that the user root exists and can still log in.
-        let root = Array("\n\u{4}root".utf8)
-        if meta[MetaKeys.authEnabled] == nil, isDamaged(MetaKeys.authEnabled),
-            meta.contains(where: {
-                $0.key.array.starts(with: MetaKeys.authUserPrefix.array) && $0.value.array.starts(with: root)
-            })
-        {
+        if meta[MetaKeys.authEnabled] == nil, isDamaged(MetaKeys.authEnabled), Self.hasRootUser(in: meta) {
             meta[MetaKeys.authEnabled] = Bytes([1])
             report.warnings.append("authentication is enabled, because the store no longer says whether it was")
         }
 
         return meta.sorted { $0.key < $1.key }.map { MetaChange(key: $0.key, value: $0.value) }
+    }
+
+    private static func hasRootUser(in meta: [Bytes: Bytes]) -> Bool {
+        // A stored user begins with its name, as protobuf field 1.
+        let root = Array("\n\u{4}root".utf8)
+        return meta.contains {
+            $0.key.array.starts(with: MetaKeys.authUserPrefix.array) && $0.value.array.starts(with: root)
+        }
     }
 }

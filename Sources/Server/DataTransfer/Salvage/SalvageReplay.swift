@@ -39,13 +39,13 @@ struct SalvageReplay {
     /// Applies the next entry. Changes of members are left out, because the restored cluster has its own.
     mutating func apply(_ entry: Entry) throws {
         let writes = LoggedWrites(entry)
-        let isBlind = try writes.comparedKeys.contains { try current($0)?.value == placeholder }
-        let outcome = try close(entry.kind == .normal ? entry.payload : Bytes())
+        let comparesLostValue = try writes.comparedKeys.contains { try current($0)?.value == placeholder }
+        let outcome = try applyNextEntry(entry.kind == .normal ? entry.payload : Bytes())
 
         if case .refused = outcome {
             if lacksMeta || lacksWrites { uncertain.formUnion(writes.keys) }
         } else if writes.isConditional {
-            if lacksWrites || isBlind { uncertain.formUnion(writes.keys) }
+            if lacksWrites || comparesLostValue { uncertain.formUnion(writes.keys) }
         } else {
             uncertain.subtract(writes.puts.map(\.key))
         }
@@ -101,10 +101,10 @@ struct SalvageReplay {
             }
         }
 
-        _ = try close(Bytes())
+        _ = try applyNextEntry(Bytes())
     }
 
-    private func close(_ payload: Bytes) throws -> ApplyOutcome {
+    private func applyNextEntry(_ payload: Bytes) throws -> ApplyOutcome {
         let applied = try machine.apply(
             index: store.appliedIndex.advanced(by: 1), term: store.appliedTerm, payload: payload, now: 0)
         if store.isTailFull { try persist() }
