@@ -34,9 +34,11 @@ struct BoltBuilder {
     mutating func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, flags: UInt32 = 0) {
         let size = BoltFormat.elementBytes + key.count + value.count
         if !rows.isEmpty, leafBytes + size > Self.leafBytesMax { endLeaf() }
+
         if rows.isEmpty { firstKey = Array(key) }
         rows.append((flags, key.count, value.count))
         leafBytes += size
+
         guard writesPages else { return }
         rowContents.append(contentsOf: key)
         rowContents.append(contentsOf: value)
@@ -57,11 +59,12 @@ struct BoltBuilder {
             value.pad(to: BoltFormat.bucketBytes)
             add(key: name, value: Bytes(value), flags: BoltFormat.bucketFlag)
         }
+
         let root = endTree()
         return BoltFormat.Header(root: UInt64(root), pageCount: UInt64(nextPage))
     }
 
-    /// Returns the page of the root.
+    /// Writes the unfinished nodes of the current tree, and returns the page of its root.
     private mutating func endTree() -> Int {
         endLeaf()
         var height = 0
@@ -69,6 +72,7 @@ struct BoltBuilder {
             endBranch(over: height, count: levels[height].count)
             height += 1
         }
+
         defer { levels = [] }
         return levels[height][0].page
     }
@@ -85,6 +89,7 @@ struct BoltBuilder {
             output += rowContents
             output.pad(to: BoltFormat.pageBytes)
         }
+
         rows.removeAll(keepingCapacity: true)
         rowContents.removeAll(keepingCapacity: true)
         leafBytes = BoltFormat.nodeHeadBytes
@@ -101,6 +106,7 @@ struct BoltBuilder {
     private mutating func endBranch(over height: Int, count: Int) {
         let children = Array(levels[height].prefix(count))
         levels[height].removeFirst(count)
+
         var offset = count * BoltFormat.elementBytes
         let size = children.reduce(BoltFormat.nodeHeadBytes + offset) { $0 + $1.firstKey.count }
         let page = beginNode(.branch, elements: count, bytes: size)
@@ -113,10 +119,11 @@ struct BoltBuilder {
             for child in children { output += child.firstKey }
             output.pad(to: BoltFormat.pageBytes)
         }
+
         attach(Child(firstKey: children[0].firstKey, page: page), at: height + 1)
     }
 
-    /// Returns the first page of the new node.
+    /// Allocates the pages of a node and writes its head. Returns its first page.
     private mutating func beginNode(_ kind: BoltFormat.Kind, elements: Int, bytes: Int) -> Int {
         let pages = (bytes + BoltFormat.pageBytes - 1) / BoltFormat.pageBytes
         if writesPages { BoltFormat.appendHead(kind, page: nextPage, elements: elements, pages: pages, to: &output) }

@@ -47,6 +47,7 @@ enum BoltFormat {
                 bytes.number(UInt32.self, at: 20) == version,
                 bytes.number(UInt64.self, at: 72) == checksum(bytes.array[16..<72])
             else { return nil }
+
             return Header(
                 pageBytes: Int(bytes.number(UInt32.self, at: 24)), root: bytes.number(UInt64.self, at: 32),
                 pageCount: bytes.number(UInt64.self, at: 56), transaction: bytes.number(UInt64.self, at: 64))
@@ -65,6 +66,7 @@ enum BoltFormat {
                 bytes.append(littleEndian: Self.checksum(bytes[start...]))
                 bytes.pad(to: pageBytes)
             }
+
             appendHead(.freeList, page: freeListPage, to: &bytes)
             bytes.pad(to: pageBytes)
             return bytes

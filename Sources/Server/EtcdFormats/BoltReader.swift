@@ -34,10 +34,12 @@ struct BoltReader {
         }
         self.file = file
         self.header = header
+
         let size = try file.size()
         guard header.pageCount <= size / header.pageBytes else {
             throw EtcdFormatError("\(file.path) is truncated at offset \(size): it needs \(header.pageCount) pages")
         }
+
         var roots: [Bytes: Bytes] = [:]
         try forEachRow(below: try node(at: header.root)) { row in
             let value = row.value
@@ -54,6 +56,8 @@ struct BoltReader {
             let header = BoltFormat.Header.decode(try file.read(count: BoltFormat.Header.byteCount, at: offset))
             return header.flatMap { pageSizes.contains($0.pageBytes) ? $0 : nil }
         }
+
+        // The second header is on page 1. If the first is damaged, the page size is unknown, so each size is tried.
         guard let first = try read(at: 0) else { return try pageSizes.compactMap(read).first }
         guard let second = try read(at: first.pageBytes), second.transaction > first.transaction else { return first }
         return second
@@ -84,16 +88,19 @@ struct BoltReader {
     private func walk(_ node: Bytes, depth: Int, onlyLast: Bool, _ body: (Row) throws -> Void) throws {
         guard depth < Self.depthMax else { throw damaged("pages refer to each other") }
         guard node.count >= BoltFormat.nodeHeadBytes else { throw damaged("a bucket is too short") }
+
         let page = node.number(UInt64.self, at: 0)
         let kind = BoltFormat.Kind(rawValue: node.number(UInt16.self, at: 8))
         let count = Int(node.number(UInt16.self, at: 10))
         guard kind == .leaf || kind == .branch else { throw damaged("page \(page) is neither a branch nor a leaf") }
+
         let elementsEnd = BoltFormat.nodeHeadBytes + count * BoltFormat.elementBytes
         if count == 0, depth == 0, kind == .leaf { return }
         // The first key follows the last element.
         guard count > 0, elementsEnd <= node.count,
             node.number(UInt32.self, at: kind == .leaf ? 20 : 16) == count * BoltFormat.elementBytes
         else { throw damaged("page \(page) has a wrong count of elements") }
+
         for index in (onlyLast ? count - 1 : 0)..<count {
             let element = BoltFormat.nodeHeadBytes + index * BoltFormat.elementBytes
             if kind == .branch {
@@ -101,6 +108,7 @@ struct BoltReader {
                 try walk(child, depth: depth + 1, onlyLast: onlyLast, body)
                 continue
             }
+
             let start = element + Int(node.number(UInt32.self, at: element + 4))
             let keyEnd = start + Int(node.number(UInt32.self, at: element + 8))
             let end = keyEnd + Int(node.number(UInt32.self, at: element + 12))
@@ -111,11 +119,13 @@ struct BoltReader {
 
     private func node(at page: UInt64) throws -> Bytes {
         guard page < header.pageCount else { throw damaged("page \(page) is missing") }
+
         let offset = Int(page) * header.pageBytes
         let first = try file.read(count: header.pageBytes, at: offset)
         guard first.count == header.pageBytes, first.number(UInt64.self, at: 0) == page else {
             throw damaged("page \(page) has another number")
         }
+
         let size = (Int(first.number(UInt32.self, at: 12)) + 1) * header.pageBytes
         guard size <= min(sizeBytes - offset, Self.nodeBytesMax) else { throw damaged("page \(page) is too long") }
         return size == first.count ? first : try file.read(count: size, at: offset)

@@ -33,6 +33,7 @@ package struct EtcdDirectory {
         hardState = log.hardState
         var start = log.snapshots.last ?? .zero
         store = try Self.store(in: snapDirectory, reaching: start.index, fileSystem)
+
         // Before etcd 3.6 the store's members can be wrong. A `.snap` file and the log after it have the true ones.
         var snapshot: EtcdMemberSnapshot?
         if store.minorVersion < 6 {
@@ -40,12 +41,14 @@ package struct EtcdDirectory {
             start = try log.snapshots.last { try $0 == .zero || fileSystem.exists(path($0)) } ?? start
             snapshot = start == .zero ? EtcdMemberSnapshot() : try EtcdMemberSnapshot.read(path(start), fileSystem)
         }
+
         let stored = store.applied.index
         var logged = try log.entries(after: start) { try $0.index > stored.rawValue || EtcdEntries.concernsMembers($0) }
         guard hardState.commit <= max(stored, logged.last?.index ?? .zero) else {
             throw EtcdFormatError.damaged(logDirectory, "the committed entry \(hardState.commit) is missing")
         }
         align(with: &logged, after: start)
+
         var translation = EtcdEntries(options: options, alarms: Set(store.alarms))
         try decoding(logDirectory) {
             if var members = snapshot?.members {
@@ -63,11 +66,13 @@ package struct EtcdDirectory {
     ) throws -> EtcdStore {
         let store = try EtcdStore(try fileSystem.open(directory + "/db", .readOnly))
         if store.applied.index >= index { return store }
+
         let path = "\(directory)/\(index.rawValue.hex(width: 16)).snap.db"
         if try fileSystem.exists(path) {
             let received = try EtcdStore(try fileSystem.open(path, .readOnly))
             if received.applied.index >= index { return received }
         }
+
         throw EtcdFormatError(
             "database file (\(directory)/db index \(store.applied.index)) does not match with snapshot (index \(index))"
         )
@@ -79,6 +84,7 @@ package struct EtcdDirectory {
         let index = store.applied.index
         let storedTerm = store.minorVersion >= 5 && store.applied.term > .zero ? store.applied.term : nil
         let loggedTerm = index == start.index ? start.term : logged.first { $0.index == index }?.term
+
         if index > hardState.commit, let storedTerm, let loggedTerm, loggedTerm < storedTerm {
             // A new leader has replaced the end of the log.
             let commit = hardState.commit
@@ -86,6 +92,7 @@ package struct EtcdDirectory {
         } else {
             store.applied.term = loggedTerm ?? storedTerm ?? hardState.term
         }
+
         let term = max(store.applied.term, logged.last?.term ?? .zero)
         if term > hardState.term { (hardState.term, hardState.vote) = (term, .none) }
         hardState.commit = max(hardState.commit, index)
@@ -107,6 +114,7 @@ package struct EtcdDirectory {
                 "an alarm is active, and etcd would refuse logged requests that other members may have applied: "
                     + "start the cluster and clear the alarm first")
         }
+
         let members = try StateMachine.members(in: state.store)
         let applied = EntryID(term: state.store.appliedTerm, index: state.store.appliedIndex)
         let writer = try EtcdStoreWriter(reader: try state.store.makeImageReader(), storageVersion: nil)
@@ -117,6 +125,7 @@ package struct EtcdDirectory {
             progress(doneBytes, writer.remainingBytes.map { doneBytes + Int($0) })
             return chunk
         }
+
         try EtcdMemberSnapshot(members: members).write(in: snapDirectory, at: applied, fileSystem)
         try EtcdLog.write(
             in: logDirectory, fileSystem, identity: state.identity, members: members, start: applied, entries: entries,

@@ -33,6 +33,7 @@ struct EtcdEntries {
     static func concernsMembers(_ entry: RaftEntryView) throws -> Bool {
         var reader = ProtoReader(entry.data)
         while let tag = try reader.nextField() {
+            // Field 2 is a request of the v2 API, with which members publish their attributes before etcd 3.6.
             if tag == .bytes(2) || tag == .bytes(Field.clusterMemberAttrSet) { return true }
             try reader.skip(tag)
         }
@@ -69,6 +70,7 @@ struct EtcdEntries {
     private func change(_ entry: Entry) throws -> MemberTable.Change {
         let record = try entry.payload.withUnsafeBytes { try RaftConfChangeRecord(decoding: $0) }
         let id = MemberID(record.nodeID)
+
         switch UInt8(exactly: record.type).flatMap(ConfigurationChange.Step.init) {
         case .removeMember: return .remove(id)
         case .updateMember: return .update(id, peerURLs: try EtcdMember(json: record.context).member.peerURLs)
@@ -83,6 +85,7 @@ struct EtcdEntries {
         let fields = try payload.withUnsafeBytes(ProtoFields.init(decoding:))
         if fields.strings[2] != nil { return try v2Request(fields) }
         guard var request = try Request(payload), try !isRefusedByAlarm(request) else { return Bytes() }
+
         // etcd checks the permissions of these requests only before it logs them. Clearing the user avoids a second
         // check.
         if request.field == Field.compaction || request.field == Field.alarm { request.user = (Bytes(), 0) }
@@ -95,11 +98,13 @@ struct EtcdEntries {
     /// members publish their attributes with such a request.
     private mutating func v2Request(_ fields: ProtoFields) throws -> Bytes {
         guard fields.strings[2] == "PUT" || fields.strings[2] == "POST" else { return Bytes() }
+
         let path = fields.strings[3]?.text.split(separator: "/") ?? []
         if path.first == "1" { hasV2Keys = true }
         guard path.count == 4, path.starts(with: ["0", "members"]), let id = MemberID(hex: path[2]) else {
             return Bytes()
         }
+
         var attributes = EtcdMember(id: id)
         try attributes.merge(fields.strings[4] ?? Bytes())
         let body = MemberCodec.encodeAttributesRequest(attributes.member)
@@ -111,6 +116,7 @@ struct EtcdEntries {
         if alarms.isEmpty { return false }
         if alarms.contains(where: { $0.kind == .corrupt }) { return Self.storeChanges.contains(request.field) }
         guard request.field == Field.txn else { return request.field == Field.put || request.field == Field.leaseGrant }
+
         return try request.body.withUnsafeBytes { bytes in
             let txn = try TxnRequestView(decoding: bytes)
             return (txn.success + txn.failure).contains { if case .put = $0 { true } else { false } }
@@ -125,7 +131,7 @@ struct EtcdEntries {
         if request.action == StateMachine.AlarmAction.deactivate { alarms.remove(alarm) }
     }
 
-    /// etcd 3.4 logs passwords in plain text.
+    /// Returns the request's body with a hashed password, because etcd 3.4 logs passwords in plain text.
     private func hashingPassword(_ request: Request) throws -> Bytes {
         var change = try request.passwordChange()
         if change.hashedPassword.isEmpty, !change.password.isEmpty, !change.hasNoPassword {
@@ -151,6 +157,7 @@ struct EtcdEntries {
             case .update(_, let urls): context.member.peerURLs = urls
             case .remove: break
             }
+
             result.kind = .configurationChange
             result.payload = RaftConfChangeRecord(
                 type: Int32(change.single.step.rawValue), nodeID: context.member.id.rawValue, context: context.json()
@@ -162,6 +169,7 @@ struct EtcdEntries {
     private static func etcdRequest(_ payload: Bytes) throws -> Bytes {
         // etcd 3.4 does not know the request for attributes. Members publish them again at each start.
         guard var request = try Request(payload), request.field != Field.clusterMemberAttrSet else { return Bytes() }
+
         if request.field == Field.alarm {
             let alarm = try request.body.withUnsafeBytes { try AlarmRequest(decoding: $0) }.alarm
             if alarm == AlarmKind.diskFull.rawValue { return Bytes() }
@@ -186,6 +194,7 @@ struct EtcdEntries {
             guard let field = changes.first(where: { strings[$0] != nil }), let body = strings[field] else {
                 return nil
             }
+
             self.field = field
             self.body = body
             user = try payload.withUnsafeBytes { bytes in

@@ -47,6 +47,7 @@ struct EtcdLog {
                 "\(directory) holds no log of etcd: --wal-dir must be the same as for etcd. "
                     + "If etcd never completed its first start, remove the directory member")
         }
+
         let log = self
         try log.forEachRecord { kind, data in
             switch kind {
@@ -63,6 +64,7 @@ struct EtcdLog {
             case .entry, .checksum: break
             }
         }
+
         let commit = hardState.commit
         snapshots = snapshots.filter { $0.index <= commit }.sorted { $0.index < $1.index }
         guard identity.memberID != .none, !snapshots.isEmpty else {
@@ -78,6 +80,7 @@ struct EtcdLog {
             let view = try RaftEntryView(decoding: data)
             // An entry of an earlier term belongs to a history that the snapshot of a leader has replaced.
             guard view.index > start.index.rawValue, view.term >= start.term.rawValue else { return entries = [] }
+
             let position = view.index - start.index.rawValue - 1
             guard position <= entries.count else {
                 throw EtcdFormatError.damaged(directory, "the entry before \(view.index) is missing")
@@ -85,6 +88,7 @@ struct EtcdLog {
             guard let kind = UInt8(exactly: view.type).flatMap(EntryKind.init) else {
                 throw EtcdFormatError.damaged(directory, "entry \(view.index) has the type \(view.type)")
             }
+
             entries.removeLast(entries.count - Int(position))
             let payload = try needsPayload(view) ? Bytes(copying: view.data) : Bytes()
             entries.append(Entry(term: Term(view.term), index: LogIndex(view.index), kind: kind, payload: payload))
@@ -102,6 +106,8 @@ struct EtcdLog {
                     try decoding(path) { try body(kind, frame.data) }
                     (offset, checksum) = (frame.end, frame.checksum)
                 }
+
+                // Only zeros may follow the intact frames, or a torn write in the last segment.
                 if offset > 0, Self.isZero(segment, from: offset) { return }
                 if offset > 0, name == names.last, Self.isTorn(segment, at: offset, after: checksum) { return }
                 throw EtcdFormatError.damaged(
@@ -112,12 +118,13 @@ struct EtcdLog {
         }
     }
 
-    /// Returns whether etcd ended while it wrote this frame: the frame's last sector and everything after it are
+    /// Returns whether etcd crashed while it wrote this frame: the frame's last sector and everything after it are
     /// unwritten. Data after a broken frame may have been acknowledged, so that counts as damage.
     private static func isTorn(_ segment: UnsafeRawBufferPointer, at offset: Int, after checksum: UInt32?) -> Bool {
         guard let frame = Frame(segment, at: offset, after: checksum) else { return true }
         // The record is complete, so its length or its kind is damaged.
         if frame.matchesChecksum { return false }
+
         let lastSector = (frame.end - 1) / sectorBytes * sectorBytes
         return frame.end > segment.count || isZero(segment, from: max(lastSector, offset + lengthBytes))
     }
@@ -142,9 +149,11 @@ struct EtcdLog {
         init?(_ segment: UnsafeRawBufferPointer, at offset: Int, after previous: UInt32?) {
             let start = offset + lengthBytes
             guard start <= segment.count else { return nil }
+
             let word = UInt64(littleEndian: segment.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
             let length = Int(word & (1 << 56 - 1))
             end = start + length + (word >> 63 == 1 ? Int(word >> 56 & 7) : 0)
+
             var reader = ProtoReader(segment.part(start..<min(start + length, segment.count)))
             do {
                 while data.isEmpty, let tag = try reader.nextField() {
@@ -156,6 +165,7 @@ struct EtcdLog {
                     }
                 }
             } catch { return }
+
             // The segments before the first one may have been removed, so its first checksum cannot be verified.
             matchesChecksum = previous.map { CRC32C.checksum(data, continuing: $0) == checksum } ?? (kind == .checksum)
             isIntact = matchesChecksum && reader.offset == length
@@ -180,6 +190,7 @@ struct EtcdLog {
             bytes += record.array
             bytes.pad(to: lengthBytes)
         }
+
         append(.checksum, ProtoFields())
         append(.identity, ProtoFields(numbers: [1: identity.memberID.rawValue, 2: identity.clusterID]))
         append(
@@ -187,8 +198,9 @@ struct EtcdLog {
             ProtoFields(
                 numbers: [1: start.index.rawValue, 2: start.term.rawValue],
                 strings: [3: members.configuration.encoded()]))
-        // Also writes the entry at `start`, although the snapshot covers it. etcd names its next segment after the last
-        // entry that it has read.
+
+        // The entry at `start` is written although the snapshot covers it, because etcd names its next segment after
+        // the last entry that it has read.
         for entry in [Entry(term: start.term, index: start.index)] + entries {
             append(
                 .entry,
@@ -196,10 +208,12 @@ struct EtcdLog {
                     type: Int32(entry.kind.rawValue), term: entry.term.rawValue, index: entry.index.rawValue,
                     data: entry.payload))
         }
+
         append(
             .hardState,
             RaftHardStateRecord(
                 term: hardState.term.rawValue, vote: hardState.vote.rawValue, commit: hardState.commit.rawValue))
+
         try fileSystem.create("\(directory)/\(0.hex(width: 16))-\(0.hex(width: 16)).wal", Bytes(bytes))
     }
 }

@@ -6,7 +6,7 @@ import MartletWire
 /// files.
 struct EtcdMember {
     var member = ClusterMember(id: .none, name: "", peerURLs: [])
-    /// In a change of the membership: the member is a learner that becomes a voter.
+    /// True in a membership change that promotes this learner to a voter.
     var isPromotion = false
 
     init(_ member: ClusterMember) { self.member = member }

@@ -22,11 +22,13 @@ struct EtcdMemberSnapshot {
             guard let data = file.strings[2], checksum(data) == file.numbers[1] else {
                 throw EtcdFormatError.damaged(path, "its checksum does not match")
             }
+
             var json = JSONScanner(try data.withUnsafeBytes { try RaftSnapshotRecord(decoding: $0) }.data.array)
             var root = Node()
             try json.object { (json, name) throws(JSONError) in
                 if name == "Root" { try root.read(&json) } else { try json.skip() }
             }
+
             let members = try (root["0"]["members"].children ?? [:]).map { name, node in
                 var member = EtcdMember(id: MemberID(hex: name) ?? .none)
                 for half in [node["raftAttributes"], node["attributes"]] where !half.value.isEmpty {
@@ -34,6 +36,7 @@ struct EtcdMemberSnapshot {
                 }
                 return member.member
             }
+
             let removed = root["0"]["removed_members"].children?.keys.compactMap { MemberID(hex: $0) }
             return EtcdMemberSnapshot(
                 members: MemberTable(members: members, removed: removed ?? []),
@@ -50,11 +53,13 @@ struct EtcdMemberSnapshot {
             root["0"]["members"]["\(member.id)"]["attributes"].value = EtcdMember(own).json().text
         }
         for id in members.removed { root["0"]["removed_members"]["\(id)"] = Node() }
+
         var json = JSONText()
         json.object { json in
             json.field("Root", object: { root.write(path: "", to: &$0) })
             json.field("CurrentVersion", 2)
         }
+
         let metadata = RaftSnapshotMetadataRecord(
             configuration: members.configuration, index: position.index.rawValue, term: position.term.rawValue)
         let data = RaftSnapshotRecord(data: Bytes(json.bytes), metadata: metadata).encoded()

@@ -78,6 +78,7 @@ struct EtcdSchema {
         var meta = rows(.lease).map { MetaChange(key: Bytes(MetaKeys.leasePrefix.array + $0.array), value: $1) }
         meta += try alarms().map { MetaChange(key: MetaKeys.alarm($0.kind.rawValue, member: $0.member), value: "") }
         meta += Key.auth.map { MetaChange(key: $0.own, value: self[.auth, $0.etcd]) }
+
         // Imported users and roles are numbered down from the maximum. New ones are numbered by the auth revision, so
         // the numbers never collide.
         for (position, row) in rows(.authUsers).enumerated() {
@@ -97,7 +98,8 @@ struct EtcdSchema {
 
     // MARK: To etcd
 
-    /// Leaves out the cluster's version. etcd refuses a later version than its own, and sets a missing one.
+    /// Translates Martlet's meta table. The cluster version is left out, because etcd refuses a later version than its
+    /// own, and sets a missing one.
     init(_ summary: ImageSummary, meta: [(key: Bytes, value: Bytes)], storageVersion: String?) throws {
         var members: [ClusterMember] = []
         for (key, value) in meta {
@@ -120,11 +122,13 @@ struct EtcdSchema {
                 self[.auth, names.etcd] = value
             }
         }
+
         for member in members { self[.members, Bytes(utf8: member.id.description)] = EtcdMember(member).json() }
         self[.meta, Key.configuration] = Self.configuration(MemberTable(members: members))
         self[.meta, Key.index] = Bytes(MetaKeys.bigEndian(summary.appliedIndex.rawValue))
         self[.meta, Key.term] = Bytes(MetaKeys.bigEndian(summary.appliedTerm.rawValue))
         self[.meta, Key.storageVersion] = storageVersion.map { Bytes(utf8: $0) }
+
         // etcd's next compaction removes the compacted records that the sweep has not reached.
         for key in Key.compactions where summary.compactRevision >= 0 {
             self[.meta, key] = EtcdRevisionKey.with(Revision(main: summary.compactRevision)) { Bytes(copying: $0) }

@@ -11,11 +11,11 @@ package struct EtcdStore {
 
     /// The last applied entry. etcd 3.4 does not maintain its term.
     package internal(set) var applied: EntryID
-    /// Before etcd 3.6 these may be out of date. `EtcdDirectory` corrects them.
+    /// Before etcd 3.6 the stored members may be out of date. `EtcdDirectory` corrects them.
     package internal(set) var members: MemberTable
     package let alarms: [Alarm]
     package let currentRevision: Int64
-    /// -1 before the first compaction.
+    /// The revision of the last compaction; -1 if there was none.
     package let compactRevision: Int64
 
     private let path: String
@@ -42,15 +42,18 @@ package struct EtcdStore {
         guard reader.bucketNames.contains(EtcdSchema.revisions) else {
             throw EtcdFormatError("\(path) is not a store of etcd: it has no bucket \"key\"")
         }
+
         let schema = try EtcdSchema(reader)
         if let version = schema.storageVersion, !version.isEmpty, Self.minor(of: version) ?? .max > 7 {
             throw EtcdFormatError("\(path) has the storage version \(version); Martlet reads 3.4 to 3.7")
         }
+
         (self.path, self.reader, self.schema) = (path, reader, schema)
         applied = try decoding(path, schema.applied)
         members = try decoding(path, schema.members)
         alarms = try decoding(path, schema.alarms)
         compactRevision = try decoding(path, schema.compactRevision)
+
         // A compaction may have removed the newest record.
         let newest = try reader.lastRow(in: EtcdSchema.revisions).flatMap {
             $0.key.withUnsafeBytes(EtcdRevisionKey.read)
@@ -71,12 +74,14 @@ package struct EtcdStore {
         try forEachRecord { record, _ in
             batch.imageRecords.append(record)
             batch.recordBytes += record.count
+
             guard batch.recordBytes >= Self.commitBytes else { return }
             try backend.commit(batch)
             copiedBytes += batch.recordBytes
             progress(copiedBytes)
             batch = PersistBatch()
         }
+
         batch.meta = try ImageRestart.firstEntries + schema.meta()
         batch.meta += members.members.map { MetaChange(key: MetaKeys.member($0.id), value: MemberCodec.encode($0)) }
         batch.meta += members.removed.map { MetaChange(key: MetaKeys.removed($0), value: Bytes()) }
@@ -95,11 +100,13 @@ package struct EtcdStore {
                 guard let (revision, isTombstone) = EtcdRevisionKey.read(leaf.part(row.keyRange)) else {
                     throw EtcdFormatError.damaged(path, "\(row.key) is not a revision")
                 }
+
                 // `etcdutl snapshot restore --bump-revision` marks the new revision with an empty row.
                 if row.valueRange.isEmpty, revision.main <= compactRevision { return }
                 guard let view = try? KeyValueView(decoding: leaf.part(row.valueRange)), view.key.count > 0,
                     isTombstone || view.modRevision == revision.main
                 else { throw EtcdFormatError.damaged(path, "the record of revision \(revision.main) is invalid") }
+
                 let record = ImageRecord(
                     revision: revision, isTombstone: isTombstone, frame: row.leaf, start: row.valueRange.lowerBound,
                     count: row.valueRange.count)

@@ -41,9 +41,11 @@ package final class EtcdStoreWriter: ImageEncoder {
         do throws(StoreError) {
             guard let remainingBytes else { return try measure() }
             if remainingBytes == 0 { return nil }
+
             builder.output.reserveCapacity(2 * Self.writtenBytesMax)
             let isComplete = try advance(bytesMax: Self.writtenBytesMax) != nil
             defer { builder.output = [] }
+
             self.remainingBytes = remainingBytes - UInt64(builder.output.count)
             invariant(isComplete == (self.remainingBytes == 0), "the passes over one image differ")
             return Bytes(builder.output)
@@ -53,6 +55,7 @@ package final class EtcdStoreWriter: ImageEncoder {
     /// Continues the first pass. Returns the first pages at its end, and no bytes before.
     private func measure() throws(StoreError) -> Bytes {
         guard let header = try advance(bytesMax: Self.measuredBytesMax) else { return Bytes() }
+
         builder = BoltBuilder(writesPages: true)
         pending = try reader.seek(Revision(main: 0))
         let pages = header.firstPages
@@ -71,6 +74,7 @@ package final class EtcdStoreWriter: ImageEncoder {
             }
             pending = try reader.next()
         }
+
         builder.endBucket(named: EtcdSchema.revisions)
         for bucket in EtcdSchema.Bucket.allCases {
             for (key, value) in schema.rows(bucket) { builder.add(key: key, value: value) }
