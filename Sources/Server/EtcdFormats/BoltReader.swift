@@ -95,7 +95,8 @@ struct BoltReader {
         guard kind == .leaf || kind == .branch else { throw damaged("page \(page) is neither a branch nor a leaf") }
 
         let elementsEnd = BoltFormat.nodeHeadBytes + count * BoltFormat.elementBytes
-        if count == 0, depth == 0, kind == .leaf { return }
+        let isEmptyBucket = count == 0 && depth == 0 && kind == .leaf
+        if isEmptyBucket { return }
         // The first key follows the last element.
         guard count > 0, elementsEnd <= node.count,
             node.number(UInt32.self, at: kind == .leaf ? 20 : 16) == count * BoltFormat.elementBytes

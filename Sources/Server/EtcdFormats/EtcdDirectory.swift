@@ -94,7 +94,10 @@ package struct EtcdDirectory {
         }
 
         let term = max(store.applied.term, logged.last?.term ?? .zero)
-        if term > hardState.term { (hardState.term, hardState.vote) = (term, .none) }
+        if term > hardState.term {
+            hardState.term = term
+            hardState.vote = .none
+        }
         hardState.commit = max(hardState.commit, index)
     }
 

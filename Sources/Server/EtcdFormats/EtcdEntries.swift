@@ -134,7 +134,8 @@ struct EtcdEntries {
     /// Returns the request's body with a hashed password, because etcd 3.4 logs passwords in plain text.
     private func hashingPassword(_ request: Request) throws -> Bytes {
         var change = try request.passwordChange()
-        if change.hashedPassword.isEmpty, !change.password.isEmpty, !change.hasNoPassword {
+        let needsHash = change.hashedPassword.isEmpty && !change.password.isEmpty && !change.hasNoPassword
+        if needsHash {
             guard let hash = options.hashPassword(change.password) else {
                 throw EtcdFormatError("the password of user \(change.name) cannot be hashed")
             }

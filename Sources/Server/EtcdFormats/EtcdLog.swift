@@ -79,7 +79,10 @@ struct EtcdLog {
             guard kind == .entry else { return }
             let view = try RaftEntryView(decoding: data)
             // An entry of an earlier term belongs to a history that the snapshot of a leader has replaced.
-            guard view.index > start.index.rawValue, view.term >= start.term.rawValue else { return entries = [] }
+            guard view.index > start.index.rawValue, view.term >= start.term.rawValue else {
+                entries = []
+                return
+            }
 
             let position = view.index - start.index.rawValue - 1
             guard position <= entries.count else {
@@ -104,7 +107,8 @@ struct EtcdLog {
                 var offset = 0
                 while let frame = Frame(segment, at: offset, after: checksum), frame.isIntact, let kind = frame.kind {
                     try decoding(path) { try body(kind, frame.data) }
-                    (offset, checksum) = (frame.end, frame.checksum)
+                    offset = frame.end
+                    checksum = frame.checksum
                 }
 
                 // Only zeros may follow the intact frames, or a torn write in the last segment.
@@ -130,10 +134,11 @@ struct EtcdLog {
     }
 
     private static func isZero(_ bytes: UnsafeRawBufferPointer, from start: Int) -> Bool {
+        if start >= bytes.count { return true }
+        guard bytes[start] == 0 else { return false }
+
         // All bytes are equal if each equals the next one.
-        start >= bytes.count
-            || bytes[start] == 0
-                && compareBytes(bytes.part(start..<bytes.count - 1), bytes.part(start + 1..<bytes.count)) == 0
+        return compareBytes(bytes.part(start..<bytes.count - 1), bytes.part(start + 1..<bytes.count)) == 0
     }
 
     private struct Frame {
@@ -152,7 +157,8 @@ struct EtcdLog {
 
             let word = UInt64(littleEndian: segment.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
             let length = Int(word & (1 << 56 - 1))
-            end = start + length + (word >> 63 == 1 ? Int(word >> 56 & 7) : 0)
+            let paddingBytes = word >> 63 == 1 ? Int(word >> 56 & 7) : 0
+            end = start + length + paddingBytes
 
             var reader = ProtoReader(segment.part(start..<min(start + length, segment.count)))
             do {

@@ -48,7 +48,9 @@ package struct EtcdStore {
             throw EtcdFormatError("\(path) has the storage version \(version); Martlet reads 3.4 to 3.7")
         }
 
-        (self.path, self.reader, self.schema) = (path, reader, schema)
+        self.path = path
+        self.reader = reader
+        self.schema = schema
         applied = try decoding(path, schema.applied)
         members = try decoding(path, schema.members)
         alarms = try decoding(path, schema.alarms)
@@ -117,7 +119,8 @@ package struct EtcdStore {
 
     /// The CRC-32C of the names, keys and values of all buckets, which `snapshot status` prints, and the count of rows.
     package func checksum() throws -> (value: UInt32, rowCount: Int) {
-        var (value, rowCount) = (UInt32(0), 0)
+        var value = UInt32(0)
+        var rowCount = 0
         for name in reader.bucketNames {
             value = name.withUnsafeBytes { CRC32C.checksum($0, continuing: value) }
             try reader.forEachRow(in: name) { row in
