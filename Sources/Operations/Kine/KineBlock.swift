@@ -3,11 +3,11 @@ import MartletIOInterfaces
 import MartletPrimitives
 import MartletSystemIO
 
-/// A file in the place of kine's database, on which k3s does not start.
+/// A file that replaces kine's database, and keeps k3s from starting on it.
 ///
-/// A k3s that has lost the settings for its datastore would open that database. On old or empty data it would end every
-/// pod. This file is a database of one page whose only table has no valid definition. SQLite refuses it, and its error
-/// has the table's name, which says what to do. Source: SQLite's file format.
+/// A k3s that has lost the settings for its datastore would open that database. On old or empty data it would stop
+/// every pod. This file is a database of one page whose only table has no valid definition. SQLite refuses it, and its
+/// error contains the table's name, which says what to do. Source: SQLite's file format.
 package enum KineBlock {
     package static let message: String =
         "k3s has lost its settings for Martlet, which has its data. Run: martletctl setup"
@@ -23,16 +23,19 @@ package enum KineBlock {
         let record: [UInt8] = [UInt8(types.count + 1)] + types + texts.flatMap(\.utf8) + [1] + Array(definition.utf8)
         let cell: [UInt8] = number(record.count) + [1] + record
         let start: [UInt8] = [UInt8((pageBytes - cell.count) >> 8), UInt8((pageBytes - cell.count) & 0xff)]
+
         var page: [UInt8] = Array("SQLite format 3\0".utf8) + [2, 0, 1, 1, 0, 64, 32, 32]
-        // The counter of changes, the pages, no free pages, the schema's version and format, and UTF-8 as the encoding.
+        // These header fields are the change counter, the page count, an empty free list, the schema's version and
+        // format, two unused settings, and UTF-8 as the encoding.
         for word: UInt8 in [1, 1, 0, 0, 1, 4, 0, 0, 1] { page += [0, 0, 0, word] }
         page += [UInt8](repeating: 0, count: 100 - page.count)
-        // A leaf of a table, with one cell.
+
+        // The page is a leaf of a table, with one cell.
         page += [13, 0, 0, 0, 1] + start + [0] + start
         return page + [UInt8](repeating: 0, count: pageBytes - page.count - cell.count) + cell
     }
 
-    /// SQLite's form of a number below 16,384.
+    /// Encodes a number below 16,384 as SQLite's varint.
     private static func number(_ value: Int) -> [UInt8] {
         value < 128 ? [UInt8(value)] : [0x80 | UInt8(value >> 7), UInt8(value & 0x7f)]
     }
@@ -45,9 +48,11 @@ package enum KineBlock {
     /// Puts the block at the database's path. Returns the directory with the old files; nil if there were none.
     package static func place(at path: String) throws -> String? {
         guard !isBlock(path) else { return nil }
+
         let target: KineFileReplacement = try KineFileReplacement(path: path)
         try target.createPart()
         defer { target.discardPart() }
+
         let file: any File = try SystemFileSystem().open(target.part, .readWrite)
         try content.withUnsafeBytes { try file.write($0, at: 0) }
         try file.close()
@@ -57,6 +62,7 @@ package enum KineBlock {
     /// Removes the block, and leaves a database alone.
     package static func lift(at path: String) throws {
         guard isBlock(path) else { return }
+
         let files: SystemFileSystem = SystemFileSystem()
         let real: String = files.resolved(path)
         try files.remove(real)

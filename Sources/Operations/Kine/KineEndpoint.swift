@@ -22,15 +22,15 @@ package final class KineEndpoint: KineSource {
 
     /// An API server renews its leases every 10 seconds, so it cannot be silent for this long.
     private static let silence = Duration.seconds(12)
-    /// A database may need long for a page, because kine counts the remaining keys for each.
+    /// A page may take a long time, because kine counts the remaining keys for each page.
     package static let pageTimeoutSeconds: Int64 = 120
     private static let pageBytes = 8 << 20
     package static let pageBytesMax = 24 << 20
     /// The number of keys in a page. Each page may repeat a key and the compaction marker.
     private static let pageKeys: ClosedRange<Int64> = 4...10_000
-    /// Ranges that may have all keys. Before 0.16.3 kine lists only below a prefix that ends with a slash. MySQL compares
-    /// names only with ASCII, and SQLite's older schema takes the end "0" for a number. A PostgreSQL database that
-    /// kine made before 0.13 sorts names by its locale, where letters count before punctuation does.
+    /// The ranges that may cover all keys. Before 0.16.3 kine lists only below a prefix that ends with a slash. MySQL
+    /// compares names only with ASCII, and SQLite's older schema treats the end "0" as a number. A PostgreSQL database
+    /// that kine created before 0.13 sorts names by its locale, where letters count before punctuation does.
     private static let ranges: [KeyRange] = [
         ("/", "0"), ("/", "zzzzzz"), ("\u{1}", "\u{7f}"), ("\u{1}", "\u{10ffff}"),
     ].map { (Data($0.utf8), Data($1.utf8)) }
@@ -46,13 +46,15 @@ package final class KineEndpoint: KineSource {
     package var keyCount: Int { positions.count }
     package var hasNewestWrite: Bool { positions.last?.revision == revision }
 
-    /// - Parameter directory: The file is made on the disk of this directory, which need not exist yet. /tmp may be memory.
+    /// - Parameter directory: The temporary file is created on the disk of this directory, because /tmp may be in
+    ///   memory. The directory need not exist yet.
     package init(_ endpoint: String, beside directory: String, progress: KineProgress) throws {
         let files = SystemFileSystem()
         var ancestor = directory
         while try !files.exists(ancestor), ancestor != parentDirectory(of: ancestor) {
             ancestor = parentDirectory(of: ancestor)
         }
+
         let path = "\(ancestor)/kine-import.\(getpid())"
         file = try files.open(path, .createExclusive)
         try files.remove(path)
@@ -67,18 +69,21 @@ package final class KineEndpoint: KineSource {
 
     /// Reads all keys. Throws if anything has written to kine since `begin`.
     ///
-    /// - Parameter client: It waits for `pageTimeoutSeconds`, and takes answers of up to `pageBytesMax`.
+    /// - Parameter client: Must wait for `pageTimeoutSeconds`, and accept responses of up to `pageBytesMax`.
     package func download(_ client: EtcdClient) async throws {
         let (range, count) = try await widestRange(client)
         try await list(range, count: count, client)
-        // Newer versions of kine answer with the marker as the API server sees it.
+
+        // Newer versions of kine respond with the compaction marker as the API server sees it.
         let marker = try await get(KineRecord.storedMarkerKey, client).kvs
         for pair in marker { try keep(pair) }
+
         progress.update("checking that nothing is writing")
         repeat {
             try await Task.pause(for: .milliseconds(500))
             try await checkUnmoved(client)
         } while ContinuousClock.now - start < Self.silence
+
         positions.sort { $0.revision < $1.revision }
     }
 
@@ -97,7 +102,7 @@ package final class KineEndpoint: KineSource {
         return try await client.range(request)
     }
 
-    /// Reads the key that kine makes at its start. For a missing key, kine may answer with a revision from its cache.
+    /// Reads the key that kine creates at its start. For a missing key, kine may respond with a cached revision.
     private func currentRevision(_ client: EtcdClient) async throws -> Int64 {
         let header = try await get("/registry/health", client).header
         guard header.clusterID == 0, header.memberID == 0, header.revision > 0 else {
@@ -116,6 +121,7 @@ package final class KineEndpoint: KineSource {
 
     // MARK: Keys
 
+    /// Returns the one of `ranges` that contains the most keys, and their number.
     private func widestRange(_ client: EtcdClient) async throws -> (KeyRange, count: Int64) {
         var widest = (Self.ranges[0], count: Int64(0))
         for range in Self.ranges {
@@ -125,10 +131,11 @@ package final class KineEndpoint: KineSource {
                 let count = try await client.range(request).count
                 if count > widest.count { widest = (range, count) }
             } catch {
-                // Only the last range may be beyond the database.
+                // A database may reject only the last range, whose end is not ASCII.
                 guard range.end == Self.ranges.last?.end, !error.isTemporary else { throw error }
             }
         }
+
         guard widest.count > 0 else {
             throw TransferError(
                 "\(endpoint) lists no keys: its database sorts names in an unsupported order")
@@ -142,25 +149,32 @@ package final class KineEndpoint: KineSource {
         var request = Etcdserverpb_RangeRequest()
         (request.key, request.rangeEnd, request.revision, request.limit) = (range.start, range.end, revision, 16)
         var seen = Set<Int64>()
+
         while true {
             progress.update("reading", done: seen.count, total: Int(count), unit: "keys")
             try await checkUnmoved(client)
+
             let page: Etcdserverpb_RangeResponse
             do throws(ClientError) { page = try await client.range(request) } catch {
                 guard error.code == .resourceExhausted, request.limit > Self.pageKeys.lowerBound else { throw error }
                 request.limit = max(Self.pageKeys.lowerBound, request.limit / 8)
                 continue
             }
+
             let before = (count: seen.count, bytes: fileBytes)
             for pair in page.kvs where seen.insert(pair.modRevision).inserted {
                 let key = Bytes(Array(pair.key))
                 if key != KineRecord.markerKey, key != KineRecord.storedMarkerKey { try keep(pair) }
             }
+
             guard page.more, seen.count > before.count, let last = page.kvs.last else { break }
             request.key = last.key
+
+            // The next page aims at `pageBytes`, but grows at most fourfold.
             let fitting = request.limit * Int64(Self.pageBytes) / Int64(max(1, fileBytes - before.bytes))
             request.limit = max(Self.pageKeys.lowerBound, min(fitting, 4 * request.limit, Self.pageKeys.upperBound))
         }
+
         try await checkUnmoved(client)
         guard seen.count == count else {
             throw TransferError("\(endpoint) has listed \(seen.count) keys, but counts \(count)")
@@ -172,6 +186,7 @@ package final class KineEndpoint: KineSource {
             key: Bytes(Array(pair.key)), value: pair.value.withUnsafeBytes { Bytes(copying: $0) },
             createRevision: pair.createRevision, revision: pair.modRevision, version: pair.version, lease: pair.lease)
         try record.encoded.withUnsafeBytes { try file.write($0, at: fileBytes) }
+
         let count = record.encoded.count
         positions.append(
             RecordPosition(revision: record.revision, ttlSeconds: record.ttlSeconds, offset: fileBytes, count: count))

@@ -15,7 +15,7 @@ import MartletStateMachine
 import MartletSystemIO
 package import MartletWire
 
-/// See the head of this file.
+/// An export of a store to kine's SQLite file. The head of this file explains how revisions are mapped.
 package struct KineExport {
     package struct Result {
         package var keyCount: Int = 0
@@ -24,10 +24,10 @@ package struct KineExport {
         package var revision: Int64 = 0
         /// The directory with the files that were at the path; nil if there were none.
         package var keptDirectory: String?
-        /// Lines for the operator.
+        /// Warnings to print for the operator.
         package var warnings: [String] = []
 
-        /// The lines that say what was made.
+        /// The lines that summarise the export for the operator.
         package func account(of file: String) -> [String] {
             let content: String =
                 "\(file) has the store's \(keyCount) keys, \(expiringKeyCount) of them with a time to live, at "
@@ -36,16 +36,17 @@ package struct KineExport {
         }
     }
 
-    /// Leaves kine room to count on.
+    /// The highest revision that can be exported. It leaves kine room for new revisions.
     package static let revisionMax: Int64 = Int64.max / 2
     private static let sliceBytes: Int = 1 << 20
     /// A volatile store serves fewer revisions than this after the one in `VolatileUse.key`.
     private static let volatileRevisionsMax: Int64 = 100_000_000_000
-    /// These keys describe the store that is left. The API server makes its marker anew, in the form of its kine.
+    /// These keys describe the source store, so they are not exported. The API server creates its compaction marker
+    /// again, in the form that its kine uses.
     private static let leftOutKeys: [Bytes] = [
         KineRecord.markerKey, Bytes(utf8: VolatileUse.key), "/martlet/volatile-socket", "/martlet/k3s-etcd",
     ]
-    /// The records of the servers are for the store's backups.
+    /// The saved server settings are not exported, because only the store's backups need them.
     private static let leftOutPrefix: String = "/martlet/servers/"
 
     private let path: String
@@ -70,12 +71,14 @@ package struct KineExport {
         guard try files.exists(store) else {
             throw TransferError("\(dataDirectory) is not the data directory of a member: \(store) is missing")
         }
+
         let saved: SavedSnapshot = try SavedSnapshot(
             path: store, checksHash: false, logDirectory: logDirectory, progress: progress.transfer)
         guard !saved.hasEtcdFormat else { throw TransferError("\(dataDirectory) is an etcd data directory. \(remedy)") }
         if let reason = saved.reasonForGap {
             throw TransferError("\(store) may lack the last writes: \(reason). \(remedy)")
         }
+
         return try run(saved, isOfStoppedMember: true, progress)
     }
 
@@ -87,6 +90,7 @@ package struct KineExport {
     private func run(_ saved: SavedSnapshot, isOfStoppedMember: Bool, _ progress: KineProgress) throws -> Result {
         let target: KineFileReplacement = try KineFileReplacement(path: path)
         let oldRevision: Int64 = try revision(ofOld: target.path, progress)
+
         try target.createPart()
         defer { target.discardPart() }
         var result: Result = try Self.withCopy(of: saved, in: target.directory) { store in
@@ -98,20 +102,24 @@ package struct KineExport {
             }
             return result
         }
+
         guard oldRevision <= result.revision else {
             throw Self.refusal(
                 "\(target.path) is at revision \(oldRevision), above the store's \(saved.image.currentRevision), so it "
                     + "has writes that the store lacks")
         }
+
         let written: KineFile = try KineFile(path: target.part, progress: progress)
         guard written.keyCount == result.keyCount, written.revision == result.revision else {
             throw TransferError("\(target.part) does not read back as it was written: check the disk")
         }
+
         result.keptDirectory = try target.finish()
         return result
     }
 
-    /// The store's own words for a full disk would lead to the wrong one.
+    /// Calls `body` with a temporary copy of the store. The error for a full disk is replaced, because the store's own
+    /// message would point to the wrong disk.
     private static func withCopy(of saved: SavedSnapshot, in directory: String, _ body: (Store) throws -> Result) throws
         -> Result
     {
@@ -125,6 +133,7 @@ package struct KineExport {
         try KineFile.checkUnused(path)
         let files: SystemFileSystem = SystemFileSystem()
         guard try files.exists(path), try files.size(path) > 0, !KineBlock.isBlock(path) else { return 0 }
+
         do { return try KineFile(path: path, progress: progress).revision } catch {
             guard replacesNewer else { throw Self.refusal("\(error)") }
             return 0
@@ -147,17 +156,20 @@ package struct KineExport {
             let lease: LeaseRecord = try LeaseRecord(decoding: entry.value)
             ttlSeconds[lease.id] = lease.ttlSeconds
         }
+
         var result: Result = Result()
         result.revision = max(store.currentRevision, floor, try volatileRevision(of: store))
         guard result.revision <= revisionMax else {
             throw TransferError("no revision is left above \(result.revision)")
         }
+
         let table: KineTableWriter = try KineTableWriter(path: path)
         var taken: Set<Int64> = []
         try forEachKey(of: store, from: Bytes([0]), to: Bytes([0])) { pair, count in
             guard !leftOutKeys.contains(Bytes(copying: pair.key)), !pair.key.starts(with: leftOutPrefix.utf8) else {
                 return
             }
+
             var row: KineTableWriter.Row = KineTableWriter.Row(
                 revision: pair.modRevision, key: pair.key, value: pair.value, createRevision: pair.createRevision,
                 ttlSeconds: ttlSeconds[LeaseID(pair.lease)] ?? 0)
@@ -166,11 +178,14 @@ package struct KineExport {
                 result.revision += 1
                 row.revision = result.revision
             }
+
             try table.insert(row)
             result.keyCount += 1
             if row.ttlSeconds > 0 { result.expiringKeyCount += 1 }
             progress.update("writing", done: result.keyCount, total: count, unit: "keys")
         }
+
+        // kine's own row takes one more revision.
         result.revision += 1
         try table.finish(at: result.revision)
         return result
@@ -197,9 +212,11 @@ package struct KineExport {
             try reader.plan(query)
         }
         let count: Int = plan.rowCount
+
         while true {
             let sizeBytes: Int = plan.prepareSlice(maxBytes: sliceBytes)
             if sizeBytes == 0 { return }
+
             let slice: UnsafeMutableRawBufferPointer = .allocate(byteCount: sizeBytes, alignment: 1)
             defer { slice.deallocate() }
             try plan.writeSlice(into: slice)

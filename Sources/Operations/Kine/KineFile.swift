@@ -41,12 +41,13 @@ package struct KineFile: KineSource {
 
     /// Opens and verifies the file.
     package init(path given: String, progress: KineProgress) throws {
-        // SQLite keeps its other files beside the target of a link.
+        // SQLite keeps its other files beside the target of a symlink.
         guard let resolved = realpath(given, nil) else {
             throw TransferError("open \(given): \(errorText(errno).lowercased())")
         }
         let path = String(cString: resolved)
         free(resolved)
+
         let files = SystemFileSystem()
         file = try files.open(path, .readOnly)
         if KineBlock.isBlock(path) {
@@ -55,12 +56,14 @@ package struct KineFile: KineSource {
         }
         try Self.checkUnused(path)
         stamps = Self.stamps(path)
+
         guard try file.read(count: Self.magic.count, at: 0).array == Self.magic else {
             throw TransferError("\(path) is not a kine database: it is not a SQLite file")
         }
         if let journal = try Self.companion(path + "-journal"), try journal.read(count: 1, at: 0) != Bytes([0]) {
             throw TransferError("\(journal.path) has an unfinished write: start and stop kine once, which undoes it")
         }
+
         let log = try Self.companion(path + "-wal")
         if let log {
             let sizeBytes = try log.size()
@@ -73,6 +76,7 @@ package struct KineFile: KineSource {
                         + "crash. If the file is a copy, it may be incomplete.")
             }
         }
+
         progress.update("verifying")
         let reader = try SQLiteReader(path: path, hasLog: log != nil)
         let table = try Self.table(reader, path)
@@ -80,26 +84,30 @@ package struct KineFile: KineSource {
             guard row.text(0) != "ok" else { return }
             throw TransferError.damage(of: path, String(row.text(0).split(separator: "\n").last ?? ""))
         }
+
         var revision = try reader.number("SELECT MAX(id) FROM \(table.name)")
         if try !reader.columns(of: "sqlite_sequence").isEmpty {
             // A compaction may have removed the newest rows.
             revision = max(revision, try reader.number("SELECT seq FROM sqlite_sequence WHERE name = '\(table.name)'"))
         }
         guard revision > 0 else { throw TransferError("\(path) is damaged: it has no valid revision") }
+
         keyCount = Int(try reader.number("SELECT COUNT(*) \(table.current)"))
         hasNewestWrite =
             try reader.number("SELECT NOT \(table.isDeleted) FROM \(table.name) WHERE id = \(revision)") != 0
+
         (self.reader, self.table, self.revision) = (reader, table, revision)
         try warnOfMissingLog()
     }
 
     /// Reads one value, and counts the keys, in a file that kine may be writing. Nil if it cannot be read just now.
     ///
-    /// - Parameter key: It has no quote.
+    /// - Parameter key: Must contain no quote, because it becomes a part of the query.
     package static func peek(at given: String, key: String) -> (value: [UInt8]?, keyCount: Int)? {
         guard let resolved = realpath(given, nil) else { return nil }
         defer { free(resolved) }
         let path: String = String(cString: resolved)
+
         do {
             let reader: SQLiteReader = try SQLiteReader(path: path, hasLog: try companion(path + "-wal") != nil)
             let current: String = try table(reader, path).current
@@ -109,22 +117,26 @@ package struct KineFile: KineSource {
         } catch { return nil }
     }
 
-    /// SQLite removes its write-ahead file when it is closed in order, so a missing one cannot be refused. But k3s
-    /// usually leaves that file behind, with the newest writes, and a copy to a full disk cuts it.
+    /// Warns if the write-ahead file is missing or truncated. That is not an error, because SQLite removes the file at
+    /// a clean shutdown. But k3s usually leaves it behind, with the newest writes, and a copy to a full disk truncates
+    /// it.
     private mutating func warnOfMissingLog() throws {
         guard try file.read(count: 1, at: Self.writeVersionOffset) == Self.writeVersionWithLog else { return }
+
         let (files, log) = (SystemFileSystem(), file.path + "-wal")
         guard try files.exists(log) else {
             return warnings.append(
                 "Warning: \(log) is missing, so the newest writes may be lost. If \(file.path) is a copy, and the "
                     + "original has such a file beside it, copy both, empty the data directory, and run this again.")
         }
+
         let sizeBytes = try files.size(log)
         let expectedBytes = try Self.companion(file.path + "-shm").flatMap {
             try SQLiteLogCheck.expectedBytes(by: $0, isEmpty: sizeBytes == 0)
         }
-        // Without the index, an empty file may be sound too, and a cut between two writes does not show.
+        // Without the index, only an empty file is suspect, because a truncation between two writes does not show.
         guard expectedBytes.map({ sizeBytes < $0 }) ?? (sizeBytes == 0) else { return }
+
         let problem = expectedBytes.map { "has only \(sizeBytes) of its \($0) bytes" } ?? "is empty"
         warnings.append(
             "Warning: \(log) \(problem), so the newest writes may be lost. If it is a copy, and the original is "
@@ -139,6 +151,7 @@ package struct KineFile: KineSource {
                     key: row.bytes(0), value: row.bytes(1), createRevision: row.number(2), revision: row.number(3),
                     lease: row.number(4)))
         }
+
         try Self.checkUnused(file.path)
         guard Self.stamps(file.path) == stamps else {
             throw TransferError("\(file.path) has changed while it was read: stop k3s or kine first")
@@ -152,6 +165,7 @@ package struct KineFile: KineSource {
             guard columns.isSuperset(of: ["id", "name", "value"]),
                 try reader.number("SELECT EXISTS (SELECT 1 FROM \(name))") != 0
             else { continue }
+
             if columns.isSuperset(of: ["created", "deleted", "create_revision", "lease"]) { return Table(name: name) }
             guard name == "key_value", columns.contains("ttl") else { break }
             // kine gives 15 seconds to the keys of this table that expire.
@@ -159,6 +173,7 @@ package struct KineFile: KineSource {
                 name: name, isDeleted: columns.contains("del") ? "del" : "0", createRevision: "id",
                 lease: "CASE WHEN ttl > 0 THEN 15 ELSE 0 END")
         }
+
         throw TransferError(
             "\(path) is not a kine database: it has no table \"kine\" with rows. If it is a copy, also copy the -wal "
                 + "file")
@@ -183,6 +198,7 @@ package struct KineFile: KineSource {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
+
         var lock = flock()
         lock.l_type = Int16(F_WRLCK)
         return fcntl(descriptor, F_GETLK, &lock) == 0 && lock.l_type != Int16(F_UNLCK) ? lock.l_pid : nil
@@ -193,6 +209,7 @@ package struct KineFile: KineSource {
         let files = SystemFileSystem()
         let name = path.utf8.map { CChar(truncatingIfNeeded: $0) }
         var target = [CChar](repeating: 0, count: name.count + 1)
+
         return ((try? files.list("/proc")) ?? []).compactMap { pid_t($0) }.first { process in
             ((try? files.list("/proc/\(process)/fd")) ?? []).contains { descriptor in
                 let link = "/proc/\(process)/fd/\(descriptor)"

@@ -5,26 +5,29 @@ import MartletSystemIO
 
 /// Puts a new SQLite file at a path, and keeps the files that were there. Every step may be repeated after a crash.
 ///
-/// The old files go first: SQLite would apply an old write-ahead file to the new database, and so damage it.
+/// The old files are moved aside first, because SQLite would apply an old write-ahead file to the new database, and so
+/// damage it.
 struct KineFileReplacement {
-    /// The most links that Linux follows in a path.
+    /// The maximum number of symlinks that Linux follows in a path.
     private static let linksMax: Int = 40
 
-    /// The absolute path of the database. It is no link, because SQLite keeps its other files beside a link's target.
+    /// The absolute path of the database. Symlinks are resolved, because SQLite keeps its other files beside the
+    /// target.
     let path: String
     private let files: SystemFileSystem = SystemFileSystem()
     private let lock: AdvisoryLock
 
     var directory: String { parentDirectory(of: path) }
-    /// The new file, until it is whole.
+    /// The path of the new file until it is complete.
     var part: String { path + ".part" }
 
-    /// Makes the directory if it is missing, and keeps other exports out of it.
+    /// Creates the directory if it is missing, and locks it against other exports.
     init(path given: String) throws {
         let files: SystemFileSystem = SystemFileSystem()
         let target: String = Self.followingLinks(given)
         guard let name = target.split(separator: "/").last, !target.hasSuffix("/"), try !files.isDirectory(target)
         else { throw TransferError("\"\(given)\" is not the path of a file: name kine's state.db") }
+
         try files.createDirectoryAndParents(parentDirectory(of: target))
         guard let resolved = realpath(parentDirectory(of: target), nil) else {
             throw TransferError("open \(parentDirectory(of: target)): \(errorText(errno).lowercased())")
@@ -32,6 +35,7 @@ struct KineFileReplacement {
         defer { free(resolved) }
         let directory: String = String(cString: resolved)
         path = directory + "/" + name
+
         var about: stat = stat()
         guard stat(path, &about) != 0 || about.st_mode & S_IFMT == S_IFREG else {
             throw TransferError("\(path) exists and is not a regular file")
@@ -43,6 +47,7 @@ struct KineFileReplacement {
     func createPart() throws {
         discardPart()
         try files.open(part, .createExclusive).close()
+
         var about: stat = stat()
         guard geteuid() == 0, stat(directory, &about) == 0 else { return }
         // Some file systems have no owners.
@@ -56,6 +61,7 @@ struct KineFileReplacement {
         let file: any File = try files.open(part, .readOnly)
         try file.syncData()
         try file.close()
+
         try KineFile.checkUnused(path)
         let kept: String? = KineBlock.isBlock(path) ? nil : try moveAside()
         try files.rename(part, to: path)
@@ -67,6 +73,7 @@ struct KineFileReplacement {
         let name: String = String(path.dropFirst(directory.count).drop { $0 == "/" })
         let names: [String] = try KineFile.endings.filter { try files.exists(path + $0) }.map { name + $0 }
         guard !names.isEmpty else { return nil }
+
         let prefix: String = name + ".before-"
         let numbers: [Int] = try files.list(directory).filter { $0.hasPrefix(prefix) }.compactMap {
             Int($0.dropFirst(prefix.count))
@@ -75,6 +82,7 @@ struct KineFileReplacement {
         // The files that an interrupted move has left belong to the database in the newest directory.
         let isTaken: Bool = try names.contains { try files.exists("\(directory)/\(prefix)\(newest)/\($0)") }
         let kept: String = "\(directory)/\(prefix)\(isTaken ? newest + 1 : newest)"
+
         try files.createDirectoryAndParents(kept)
         for name in names {
             try files.syncDirectory(directory)
@@ -85,7 +93,7 @@ struct KineFileReplacement {
         return kept
     }
 
-    /// Unlike `realpath`, this also follows a link whose target has just been set aside.
+    /// Unlike `realpath`, this also follows a symlink whose target has just been moved aside.
     private static func followingLinks(_ given: String) -> String {
         var path: String = given
         var buffer: [CChar] = [CChar](repeating: 0, count: Int(PATH_MAX))

@@ -1,8 +1,12 @@
-// Makes a member from the data of kine, the default store of k3s.
+// Kine: moves data between Martlet and kine, the default store of k3s. `KineImport` creates a member from a `KineFile`
+// or a `KineEndpoint`, and `KineExport` goes the other way. `KineBlock` keeps k3s from starting on an old database.
 //
-// kine keeps one row for each revision. The newest row of a name is the key's current value, unless it is marked as deleted.
-// The rows with which kine fills gaps between revisions are marked so, too. Only current values are copied, and the member
-// starts with its history compacted. Source: pkg/logstructured and pkg/server of kine 0.1 to 0.16.
+// Owner thread: none. Each object is used by one caller at a time.
+// Invariants: an import never changes kine's data, and fails if that data changes while it is read.
+//
+// kine keeps one row for each revision. The newest row of a name is the key's current value, unless it is marked as
+// deleted. The rows with which kine fills gaps between revisions are marked so, too. Only current values are copied,
+// and the member starts with its history compacted. Source: pkg/logstructured and pkg/server of kine 0.1 to 0.16.
 
 package import MartletDataTransfer
 package import MartletIOInterfaces
@@ -42,11 +46,13 @@ package struct KineRecord {
 extension KineRecord {
     /// Converts a row. A key's lease in kine is its time to live, and remains the lease's ID here.
     ///
-    /// - Parameter version: 0 if kine does not know it, which is the rule. It then only tells new keys from changed ones.
+    /// - Parameter version: 0 if kine does not know it, as is usual. A new key then gets version 1, and a changed key
+    ///   2.
     init(key: Bytes, value: Bytes, createRevision: Int64, revision: Int64, version: Int64 = 0, lease: Int64) throws {
         guard !key.isEmpty, revision > 0, createRevision <= revision else {
             throw TransferError("kine's data is damaged: revision \(revision) is not a valid record")
         }
+
         let createRevision = createRevision > 0 ? createRevision : revision
         var (key, value, version) = (key, value, version)
         if key == Self.storedMarkerKey {
@@ -56,6 +62,7 @@ extension KineRecord {
             version = Int64(String(decoding: parts[0], as: UTF8.self)) ?? 0
             value = parts.count > 1 ? Bytes(Array(parts[1])) : "0"
         }
+
         if version <= 0 { version = createRevision == revision ? 1 : 2 }
         let ttlSeconds = min(max(lease, 0), LessorConfiguration().ttlSecondsMax)
         let encoded = KeyValueCodec.encode(
@@ -79,7 +86,7 @@ package protocol KineSource {
     func forEachRecord(_ body: (KineRecord) throws -> Void) throws
 }
 
-/// See the head of this file.
+/// An import of kine's data into a new data directory. The head of this file explains which rows are copied.
 package final class KineImport {
     /// The size of the records in one commit.
     private static let commitBytes = 8 << 20
@@ -108,6 +115,7 @@ package final class KineImport {
         let alone = advertised.map { "\(name)=\($0)" }.joined(separator: ",")
         let cluster = try InitialCluster(parsing: initialCluster.isEmpty ? alone : initialCluster)
         try cluster.validate(own: name, advertised: advertised)
+
         func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
             let urls = urls.map(\.description).sorted()
             let id = ClusterIdentity.memberID(peerURLs: urls, token: token, sha1: Digest.sha1)
@@ -122,6 +130,7 @@ package final class KineImport {
     /// Names the objects that need more than the server's default limit; nil if there is none.
     package var warningOfLargeObjects: String? {
         guard let largest = largeKeys.map(\.requestBytes).max() else { return nil }
+
         let others = largeKeys.count - Self.namedKeysMax
         let names = largeKeys.prefix(Self.namedKeysMax).map(\.key).joined(separator: ", ")
         let fitsPackage = largest <= Self.requestBytesPackaged
@@ -139,6 +148,7 @@ package final class KineImport {
         plan.rereadsRecords = false
         // A watch may begin at the compacted revision. It must not silently miss a deletion that happened there.
         plan.revisionBump = source.hasNewestWrite ? 0 : 1
+
         let image = DataDirectoryRestore.Image(
             clusterID: 0, memberID: .none, appliedIndex: .zero, appliedTerm: .zero, currentRevision: source.revision,
             compactRevision: -1)
@@ -146,6 +156,7 @@ package final class KineImport {
             try self.copy(into: backend, progress, adjusting: adjust)
         }
         let result = try snapshot.restore(plan)
+
         // The command runs as root, and the service as the owner of the directories.
         for directory in [plan.dataDirectory, plan.walDirectory] where !directory.isEmpty {
             try SystemFileSystem().giveContentsToOwner(of: directory)
@@ -153,7 +164,7 @@ package final class KineImport {
         return result
     }
 
-    /// Says what `run` has made.
+    /// Summarises the result of `run` for the operator.
     package func account(of plan: DataDirectoryRestore.Plan, _ result: DataDirectoryRestore.Result) -> String {
         "\(plan.dataDirectory) has kine's \(keyCount) keys, \(expiringKeyCount) of them with a time to live, at "
             + "revision \(result.currentRevision)."
@@ -172,16 +183,19 @@ package final class KineImport {
                 expiringKeyCount += 1
                 ttls.insert(record.ttlSeconds)
             }
+
             batch.imageRecords.append(
                 ImageRecord(
                     revision: Revision(main: record.revision), isTombstone: false, frame: record.encoded, start: 0,
                     count: record.encoded.count))
             batch.recordBytes += record.encoded.count
+
             guard batch.recordBytes >= Self.commitBytes else { return }
             try backend.commit(batch)
             progress.update("copying", done: keyCount, total: source.keyCount, unit: "keys")
             batch = PersistBatch()
         }
+
         // Every key has its whole time to live again, as after a restart of kine.
         batch.meta = ImageRestart.firstEntries
         for ttl in ttls.sorted() {

@@ -65,6 +65,7 @@ final class KineTableWriter {
         close = try library.find("close")
         message = try library.find("errmsg")
         self.path = path
+
         try check(open(path, &connection, Self.readWrite, nil))
         try check(execute(connection, Self.beginning, nil, nil, nil))
         try check(prepare(connection, Self.insertion, -1, &statement, nil))

@@ -2,8 +2,8 @@ import MartletDataTransfer
 import MartletIOInterfaces
 import MartletPrimitives
 
-/// Finds damage in SQLite's write-ahead file. SQLite takes a damaged frame for the end of the file, and silently drops all
-/// later transactions. Source: "The Write-Ahead Log" in SQLite's description of its file format.
+/// Finds damage in SQLite's write-ahead file. SQLite treats a damaged frame as the end of the file, and silently drops
+/// all later transactions. Source: "The Write-Ahead Log" in SQLite's description of its file format.
 enum SQLiteLogCheck {
     private static let headerBytes = 32
     private static let frameHeaderBytes = 24
@@ -44,12 +44,14 @@ enum SQLiteLogCheck {
     static func run(_ file: any File, progress: (_ doneBytes: Int) -> Void) throws -> Bool {
         let header = try file.read(count: headerBytes, at: 0)
         guard header.count == headerBytes else { return header.isEmpty }
+
         var checksum = Checksum(isBigEndian: word(header, 0) & 1 == 1)
         checksum.add(header, 0..<24)
         let pageBytes = Int(word(header, 8))
         guard word(header, 0) & ~1 == magic, checksum.isStored(in: header, at: 24), (512...65536).contains(pageBytes),
             pageBytes.nonzeroBitCount == 1
         else { throw damage(file, at: 0) }
+
         let frameBytes = frameHeaderBytes + pageBytes
         var end: Int?
         var endsWithCommit = true
@@ -57,17 +59,20 @@ enum SQLiteLogCheck {
             progress(offset)
             let frame = try file.read(count: frameBytes, at: offset)
             guard frame.count == frameBytes else { throw damage(file, at: offset) }
+
             // Frames with another salt remain from an earlier use of the file.
             let isCurrent = word(frame, 8) == word(header, 16) && word(frame, 12) == word(header, 20)
             if let end {
                 if isCurrent, word(frame, 4) != 0 { throw damage(file, at: end) }
                 continue
             }
+
             checksum.add(frame, 0..<8)
             checksum.add(frame, frameHeaderBytes..<frameBytes)
             if !isCurrent || !checksum.isStored(in: frame, at: 16) { end = offset }
             if isCurrent { endsWithCommit = end == nil && word(frame, 4) != 0 }
         }
+
         let hasWholeFrames = try (file.size() - headerBytes) % frameBytes == 0
         return endsWithCommit && (end != nil || hasWholeFrames)
     }
@@ -77,13 +82,16 @@ enum SQLiteLogCheck {
     static func expectedBytes(by index: any File, isEmpty: Bool) throws -> Int? {
         let header = try index.read(count: 100, at: 0)
         guard header.count == 100 else { return nil }
+
         return header.withUnsafeBytes { bytes in
             // Unlike the log, the index has the byte order of its machine.
             func number(at offset: Int) -> Int { Int(bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self)) }
             guard number(at: 0) == indexVersion else { return nil }
+
             let frameCount = number(at: 16)
             let checkpointedCount = number(at: 96)
             if frameCount == 0 || isEmpty && checkpointedCount == frameCount { return 0 }
+
             let pageBytes = Int(bytes.loadUnaligned(fromByteOffset: 14, as: UInt16.self))
             return headerBytes + frameCount * (frameHeaderBytes + (pageBytes == 1 ? 65536 : pageBytes))
         }

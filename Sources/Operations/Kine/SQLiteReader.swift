@@ -3,8 +3,8 @@ import MartletPrimitives
 
 /// Runs queries on a SQLite file, and changes neither it nor the files beside it.
 ///
-/// The reader takes no locks: no other process may write the file. The connection is never closed, because SQLite would then
-/// try to move the write-ahead file's content into the database, and remove that file.
+/// The reader takes no locks, so no other process may write the file. The connection is never closed, because SQLite
+/// would then try to move the write-ahead file's content into the database, and remove that file.
 final class SQLiteReader {
     private typealias Handle = OpaquePointer?
     private typealias Text = UnsafePointer<CChar>?
@@ -42,7 +42,7 @@ final class SQLiteReader {
     private let columnCount: @convention(c) (Handle, Int32) -> Int32
 
     /// - Parameters:
-    ///   - path: An absolute path without links.
+    ///   - path: An absolute path without symlinks.
     ///   - hasLog: True if the write-ahead file has content.
     init(path: String, hasLog: Bool) throws {
         let library = try SQLiteLibrary()
@@ -55,12 +55,14 @@ final class SQLiteReader {
         columnBytes = try library.find("column_blob")
         columnCount = try library.find("column_bytes")
         self.path = path
+
         // Unless the file is immutable, SQLite creates a missing write-ahead file. If it is, SQLite ignores that file.
         let uri = "file:" + path.utf8.map { "%" + $0.hex(width: 2) }.joined() + (hasLog ? "" : "?immutable=1")
         var opened: Handle = nil
         let code = open(uri, &opened, Self.readOnlyByURI, "unix-none")
         connection = opened
         guard code == 0 else { throw failure(code) }
+
         // In this mode the index of the write-ahead file is in memory, and not in a file with the ending -shm.
         try run("PRAGMA locking_mode = EXCLUSIVE") { _ in }
         try run("PRAGMA cache_size = -16384") { _ in }
@@ -72,6 +74,7 @@ final class SQLiteReader {
         var code = prepare(connection, query, -1, &statement, nil)
         guard code == 0 else { throw failure(code) }
         defer { _ = finalize(statement) }
+
         while true {
             code = step(statement)
             if code == Self.isDone { return }
@@ -102,7 +105,7 @@ final class SQLiteReader {
 }
 
 extension TransferError {
-    /// A wrong index and a wrong row look alike to SQLite's check, so the user decides.
+    /// A damaged index and a damaged row look alike to SQLite's check, so the error gives the remedies for both.
     static func damage(of path: String, _ reason: String) -> TransferError {
         TransferError(
             "\(path) is damaged: \(reason). Stop k3s, and keep a copy of its directory. If only an index is damaged, "
