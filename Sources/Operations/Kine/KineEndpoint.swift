@@ -58,7 +58,8 @@ package final class KineEndpoint: KineSource {
         let path = "\(ancestor)/kine-import.\(getpid())"
         file = try files.open(path, .createExclusive)
         try files.remove(path)
-        (self.endpoint, self.progress) = (endpoint, progress)
+        self.endpoint = endpoint
+        self.progress = progress
     }
 
     /// Makes sure that the endpoint is kine, and reads its revision.
@@ -81,7 +82,7 @@ package final class KineEndpoint: KineSource {
         progress.update("checking that nothing is writing")
         repeat {
             try await Task.pause(for: .milliseconds(500))
-            try await checkUnmoved(client)
+            try await checkRevisionUnchanged(client)
         } while ContinuousClock.now - start < Self.silence
 
         positions.sort { $0.revision < $1.revision }
@@ -111,7 +112,7 @@ package final class KineEndpoint: KineSource {
         return header.revision
     }
 
-    private func checkUnmoved(_ client: EtcdClient) async throws {
+    private func checkRevisionUnchanged(_ client: EtcdClient) async throws {
         let now = try await currentRevision(client)
         guard now != revision else { return }
         throw TransferError(
@@ -126,7 +127,9 @@ package final class KineEndpoint: KineSource {
         var widest = (Self.ranges[0], count: Int64(0))
         for range in Self.ranges {
             var request = Etcdserverpb_RangeRequest()
-            (request.key, request.rangeEnd, request.countOnly) = (range.start, range.end, true)
+            request.key = range.start
+            request.rangeEnd = range.end
+            request.countOnly = true
             do throws(ClientError) {
                 let count = try await client.range(request).count
                 if count > widest.count { widest = (range, count) }
@@ -147,12 +150,15 @@ package final class KineEndpoint: KineSource {
     /// databases in how they treat the zero byte that usually follows it. Old versions list in revision order.
     private func list(_ range: KeyRange, count: Int64, _ client: EtcdClient) async throws {
         var request = Etcdserverpb_RangeRequest()
-        (request.key, request.rangeEnd, request.revision, request.limit) = (range.start, range.end, revision, 16)
+        request.key = range.start
+        request.rangeEnd = range.end
+        request.revision = revision
+        request.limit = 16
         var seen = Set<Int64>()
 
         while true {
             progress.update("reading", done: seen.count, total: Int(count), unit: "keys")
-            try await checkUnmoved(client)
+            try await checkRevisionUnchanged(client)
 
             let page: Etcdserverpb_RangeResponse
             do throws(ClientError) { page = try await client.range(request) } catch {
@@ -175,7 +181,7 @@ package final class KineEndpoint: KineSource {
             request.limit = max(Self.pageKeys.lowerBound, min(fitting, 4 * request.limit, Self.pageKeys.upperBound))
         }
 
-        try await checkUnmoved(client)
+        try await checkRevisionUnchanged(client)
         guard seen.count == count else {
             throw TransferError("\(endpoint) has listed \(seen.count) keys, but counts \(count)")
         }

@@ -166,9 +166,8 @@ package struct KineExport {
         let table: KineTableWriter = try KineTableWriter(path: path)
         var taken: Set<Int64> = []
         try forEachKey(of: store, from: Bytes([0]), to: Bytes([0])) { pair, count in
-            guard !leftOutKeys.contains(Bytes(copying: pair.key)), !pair.key.starts(with: leftOutPrefix.utf8) else {
-                return
-            }
+            let isLeftOut = leftOutKeys.contains(Bytes(copying: pair.key)) || pair.key.starts(with: leftOutPrefix.utf8)
+            if isLeftOut { return }
 
             var row: KineTableWriter.Row = KineTableWriter.Row(
                 revision: pair.modRevision, key: pair.key, value: pair.value, createRevision: pair.createRevision,

@@ -96,7 +96,9 @@ package struct KineFile: KineSource {
         hasNewestWrite =
             try reader.number("SELECT NOT \(table.isDeleted) FROM \(table.name) WHERE id = \(revision)") != 0
 
-        (self.reader, self.table, self.revision) = (reader, table, revision)
+        self.reader = reader
+        self.table = table
+        self.revision = revision
         try warnOfMissingLog()
     }
 
@@ -123,7 +125,8 @@ package struct KineFile: KineSource {
     private mutating func warnOfMissingLog() throws {
         guard try file.read(count: 1, at: Self.writeVersionOffset) == Self.writeVersionWithLog else { return }
 
-        let (files, log) = (SystemFileSystem(), file.path + "-wal")
+        let files = SystemFileSystem()
+        let log = file.path + "-wal"
         guard try files.exists(log) else {
             return warnings.append(
                 "Warning: \(log) is missing, so the newest writes may be lost. If \(file.path) is a copy, and the "
@@ -135,7 +138,8 @@ package struct KineFile: KineSource {
             try SQLiteLogCheck.expectedBytes(by: $0, isEmpty: sizeBytes == 0)
         }
         // Without the index, only an empty file is suspect, because a truncation between two writes does not show.
-        guard expectedBytes.map({ sizeBytes < $0 }) ?? (sizeBytes == 0) else { return }
+        let mayBeTruncated = expectedBytes.map { sizeBytes < $0 } ?? (sizeBytes == 0)
+        guard mayBeTruncated else { return }
 
         let problem = expectedBytes.map { "has only \(sizeBytes) of its \($0) bytes" } ?? "is empty"
         warnings.append(
@@ -213,10 +217,12 @@ package struct KineFile: KineSource {
         return ((try? files.list("/proc")) ?? []).compactMap { pid_t($0) }.first { process in
             ((try? files.list("/proc/\(process)/fd")) ?? []).contains { descriptor in
                 let link = "/proc/\(process)/fd/\(descriptor)"
-                var about = stat()
-                // The link's permissions tell how the file was opened.
-                return readlink(link, &target, name.count + 1) == name.count && target.starts(with: name)
-                    && lstat(link, &about) == 0 && about.st_mode & S_IWUSR != 0
+                let isDatabase = readlink(link, &target, name.count + 1) == name.count && target.starts(with: name)
+                guard isDatabase else { return false }
+
+                // The symlink's permissions tell how the file was opened.
+                var status = stat()
+                return lstat(link, &status) == 0 && status.st_mode & S_IWUSR != 0
             }
         }
     }
@@ -224,9 +230,9 @@ package struct KineFile: KineSource {
     /// The sizes and modification times of the database and of the files beside it.
     private static func stamps(_ path: String) -> [Int] {
         endings.flatMap { ending -> [Int] in
-            var about = stat()
-            guard stat(path + ending, &about) == 0 else { return [-1] }
-            return [Int(about.st_size), Int(about.st_mtim.tv_sec), Int(about.st_mtim.tv_nsec)]
+            var status = stat()
+            guard stat(path + ending, &status) == 0 else { return [-1] }
+            return [Int(status.st_size), Int(status.st_mtim.tv_sec), Int(status.st_mtim.tv_nsec)]
         }
     }
 }

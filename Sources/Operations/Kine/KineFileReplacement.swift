@@ -36,8 +36,8 @@ struct KineFileReplacement {
         let directory: String = String(cString: resolved)
         path = directory + "/" + name
 
-        var about: stat = stat()
-        guard stat(path, &about) != 0 || about.st_mode & S_IFMT == S_IFREG else {
+        var status: stat = stat()
+        guard stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
             throw TransferError("\(path) exists and is not a regular file")
         }
         lock = try AdvisoryLock(directory)
@@ -48,10 +48,10 @@ struct KineFileReplacement {
         discardPart()
         try files.open(part, .createExclusive).close()
 
-        var about: stat = stat()
-        guard geteuid() == 0, stat(directory, &about) == 0 else { return }
+        var status: stat = stat()
+        guard geteuid() == 0, stat(directory, &status) == 0 else { return }
         // Some file systems have no owners.
-        _ = chown(part, about.st_uid, about.st_gid)
+        _ = chown(part, status.st_uid, status.st_gid)
     }
 
     func discardPart() { try? files.remove(part) }

@@ -54,7 +54,9 @@ extension KineRecord {
         }
 
         let createRevision = createRevision > 0 ? createRevision : revision
-        var (key, value, version) = (key, value, version)
+        var key = key
+        var value = value
+        var version = version
         if key == Self.storedMarkerKey {
             // The value is VERSION|REVISION, or in older files only the version.
             let parts = value.array.split(separator: UInt8(ascii: "|"), maxSplits: 1, omittingEmptySubsequences: false)

@@ -48,9 +48,10 @@ enum SQLiteLogCheck {
         var checksum = Checksum(isBigEndian: word(header, 0) & 1 == 1)
         checksum.add(header, 0..<24)
         let pageBytes = Int(word(header, 8))
-        guard word(header, 0) & ~1 == magic, checksum.isStored(in: header, at: 24), (512...65536).contains(pageBytes),
-            pageBytes.nonzeroBitCount == 1
-        else { throw damage(file, at: 0) }
+        let isPageSizeValid = (512...65536).contains(pageBytes) && pageBytes.nonzeroBitCount == 1
+        guard word(header, 0) & ~1 == magic, checksum.isStored(in: header, at: 24), isPageSizeValid else {
+            throw damage(file, at: 0)
+        }
 
         let frameBytes = frameHeaderBytes + pageBytes
         var end: Int?
@@ -62,15 +63,16 @@ enum SQLiteLogCheck {
 
             // Frames with another salt remain from an earlier use of the file.
             let isCurrent = word(frame, 8) == word(header, 16) && word(frame, 12) == word(header, 20)
+            let isCommit = word(frame, 4) != 0
             if let end {
-                if isCurrent, word(frame, 4) != 0 { throw damage(file, at: end) }
+                if isCurrent, isCommit { throw damage(file, at: end) }
                 continue
             }
 
             checksum.add(frame, 0..<8)
             checksum.add(frame, frameHeaderBytes..<frameBytes)
             if !isCurrent || !checksum.isStored(in: frame, at: 16) { end = offset }
-            if isCurrent { endsWithCommit = end == nil && word(frame, 4) != 0 }
+            if isCurrent { endsWithCommit = end == nil && isCommit }
         }
 
         let hasWholeFrames = try (file.size() - headerBytes) % frameBytes == 0
@@ -90,7 +92,8 @@ enum SQLiteLogCheck {
 
             let frameCount = number(at: 16)
             let checkpointedCount = number(at: 96)
-            if frameCount == 0 || isEmpty && checkpointedCount == frameCount { return 0 }
+            let isFullyCheckpointed = checkpointedCount == frameCount
+            if frameCount == 0 || (isEmpty && isFullyCheckpointed) { return 0 }
 
             let pageBytes = Int(bytes.loadUnaligned(fromByteOffset: 14, as: UInt16.self))
             return headerBytes + frameCount * (frameHeaderBytes + (pageBytes == 1 ? 65536 : pageBytes))

@@ -28,7 +28,10 @@ final class SQLiteReader {
     }
 
     // These numbers belong to the ABI of libsqlite3.so.0.
-    private static let (corrupt, notADatabase, hasRow, isDone): (Int32, Int32, Int32, Int32) = (11, 26, 100, 101)
+    private static let corrupt: Int32 = 11
+    private static let notADatabase: Int32 = 26
+    private static let hasRow: Int32 = 100
+    private static let isDone: Int32 = 101
     private static let readOnlyByURI: Int32 = 0x01 | 0x40
 
     private let path: String
