@@ -27,6 +27,7 @@ package struct BackupInspector {
     /// - Parameter settings: The service's, which name the location.
     package init(_ settings: Settings, keys: [RecoveryFile.Key]) {
         identities = keys.compactMap { AgeIdentity(text: $0.secret) }
+
         locationSettings.address = settings[Settings.location] ?? ""
         locationSettings.s3Endpoint = settings["ETCD_BACKUP_S3_ENDPOINT"] ?? ""
         locationSettings.s3Region = settings["ETCD_BACKUP_S3_REGION"] ?? locationSettings.s3Region
@@ -34,17 +35,19 @@ package struct BackupInspector {
         locationSettings.s3CredentialsFile = settings["ETCD_BACKUP_S3_CREDENTIALS_FILE"] ?? ""
         locationSettings.s3UsesVirtualHost = ["true", "t", "1"].contains(
             settings["ETCD_BACKUP_S3_VIRTUAL_HOST"]?.lowercased())
+
         for (name, value) in settings.values where name.hasPrefix("AWS_") { setenv(name, value, 1) }
     }
 
-    /// Writes a file that is no backup, and removes it.
+    /// Checks that the location is writable, by writing a small file and removing it.
     package func checkWriting() throws {
         let (location, name) = (
             try locationSettings.openWaiting(), "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex()
         )
         var content: Bytes? = Bytes(Array("check\n".utf8))
         try location.write(name) { content.take() }
-        // A key may be meant to add files only.
+
+        // The removal may fail, because an access key may be meant only to add files.
         try? location.remove(name)
     }
 
@@ -79,12 +82,14 @@ package struct BackupInspector {
         }
     }
 
+    /// Reads the state that a request would restore, and returns what the plan of the restore needs to know about it.
     package static func facts(_ request: RestoreRequest, on host: HostFacts) throws -> BackupFacts {
         let files =
             [request.key].compactMap { $0 } + [.identity, .recovery, .inheritance].compactMap(host.recoveryFile)
         var backup = BackupFacts()
         backup.settings = files.reversed().reduce(Settings()) { $0.overridden(by: $1.settings) }
             .overridden(by: host.settings.shared)
+
         let present: String? = host.backupLocation
         guard let location = request.location ?? present ?? backup.settings[Settings.location] else {
             throw CommandError.badArguments(
@@ -93,9 +98,10 @@ package struct BackupInspector {
         }
         try checkNoSnapshotOfK3s(at: location, for: host.k3s)
         backup.choice.location = location
+
         var settings = backup.settings
         settings[Settings.location] = location
-        // A new machine lacks the files for a bucket.
+        // A new machine lacks the files that the settings name for a bucket, so they are taken from the recovery file.
         let scratch = try TemporaryDirectory("bucket", in: scratchParent)
         defer { scratch.remove() }
         for name in Settings.attachments {
@@ -105,11 +111,13 @@ package struct BackupInspector {
             try SecretFile.write(Array(text.utf8), to: scratch.path(name), isSecret: true)
             settings[name] = scratch.path(name)
         }
+
         let archive = try BackupInspector(settings, keys: files.flatMap(\.keys)).archive(
             history: request.history, chain: request.chain)
         if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
         }
+
         let keys = files.flatMap(\.keys)
         let split = textOfSplit(reading: location, writtenTo: backup.settings[Settings.location] ?? location)
         let saved: SavedServer
@@ -120,9 +128,13 @@ package struct BackupInspector {
         if let split, backup.members.count > 1 || host.store?.others.isEmpty == false {
             backup.warnings.append("\(split). The other hosts may have later writes")
         }
+
         saved.describe(in: &backup, later: [], files: files, on: host)
         let isWhole = backup.k3sToken != nil && backup.server != nil && !backup.secrets.isMissing
         guard backup.hasK3sData, !isWhole, backup.revision < backup.newestRevision else { return backup }
+
+        // The chosen state lacks the token, the server settings or the Secrets' keys. The newest state may contain
+        // them.
         let later = try? BackupInspector(settings, keys: keys).archive(history: backup.choice.history)
             .withState(at: .newest, warn: { _ in }) { state, _, _ in
                 try state.withStore(in: scratchParent) { try SavedServer.records(in: $0, keys: keys) }
@@ -131,14 +143,16 @@ package struct BackupInspector {
         return backup
     }
 
-    /// People whose etcd is in trouble offer k3s' own snapshots, which have neither the server's settings nor its
-    /// token.
+    /// Throws if the location contains only k3s' own etcd snapshots. Operators whose etcd is in trouble try to restore
+    /// those, but they contain neither the server's settings nor its token.
     private static func checkNoSnapshotOfK3s(at location: String, for k3s: K3sFacts) throws {
         guard location.hasPrefix("/") else { return }
+
         let isFile = HostFiles.exists(location) && !HostFiles.exists(location + "/.")
         let names = isFile ? [String(location.split(separator: "/").last ?? "")] : HostFiles.names(in: location)
         let prefixes = ["etcd-snapshot-", "on-demand-", "etcd-before-leave"]
         guard !names.isEmpty, names.allSatisfy({ prefixes.contains(where: $0.hasPrefix) }) else { return }
+
         let file = isFile ? Settings.shellWord(location) : "FILE"
         throw CommandError.failure(
             "\(location) is not a Martlet backup, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
@@ -146,7 +160,8 @@ package struct BackupInspector {
                 + "  systemctl start k3s; martletctl setup\nThe details are in \(HostPath.etcdTrouble)")
     }
 
-    /// Nil unless the members had no common location. A local copy of a share's backups is whole.
+    /// A note that each member wrote its backups to its own disk; nil if they had a common location. A local copy of a
+    /// shared directory is complete, and gets no note.
     private static func textOfSplit(reading location: String, writtenTo origin: String) -> String? {
         let isLocal = origin == location && MountTable().isOfThisHost(HostFiles.resolved(location))
         return isLocal || origin == HostPath.localBackups ? HostPlan.textOfSplitBackups(in: origin) : nil
@@ -158,6 +173,7 @@ package struct BackupInspector {
         var server = SavedServer()
         if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
         let target = try target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
+
         var doubts: [RestoreWarning] = []
         try archive.withState(at: target, doubt: { doubts.append($0) }) { saved, moment, title in
             backup.moment = moment.description
@@ -167,6 +183,7 @@ package struct BackupInspector {
                 backup.members = try store.metaEntries(prefix: MetaKeys.memberPrefix).map {
                     StoreFacts.Member(try MemberCodec.decode($0.value))
                 }
+
                 let counts = counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
                 let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
                 backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
@@ -174,12 +191,14 @@ package struct BackupInspector {
                 server = try SavedServer(store, keys: keys)
             }
         }
+
         let end = archive.histories.first { $0.id?.hex(width: 16) == backup.history }?.end
         backup.newestRevision = end?.revision ?? backup.revision
         backup.newestSeconds = Int64(end?.seconds ?? 0)
         backup.warnings = doubts.map(\.text)
         backup.hasSeveralHistories =
             doubts.contains { $0.kind == .forked } || archive.histories.count > 1 && !doubts.isEmpty
+
         backup.choice.history = backup.history.isEmpty ? nil : backup.history
         backup.choice.chain = request.chain
         if case .revision(let revision) = target { backup.choice.toRevision = revision }

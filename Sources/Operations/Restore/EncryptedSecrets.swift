@@ -30,6 +30,7 @@ struct EncryptedSecrets {
         guard value.starts(with: "k8s:enc:".utf8) else { return }
         let parts = value.split(separator: UInt8(ascii: ":"), maxSplits: 5, omittingEmptySubsequences: false)
         guard parts.count == 6 else { return }
+
         let key = Key(
             provider: String(decoding: parts[2], as: UTF8.self), name: String(decoding: parts[4], as: UTF8.self))
         samples[key] = Array(parts[5].prefix(2 * Self.blockBytes))
@@ -40,6 +41,7 @@ struct EncryptedSecrets {
         guard !samples.isEmpty else { return (.notEncrypted, nil) }
         let local = samples.filter { $0.key.provider != "kms" }
         guard local.count == samples.count else { return (.inService, nil) }
+
         var lacking = Array(local.keys)
         for file in files {
             let secrets = Self.secrets(in: file.content ?? [])
@@ -47,6 +49,7 @@ struct EncryptedSecrets {
             if closed.isEmpty { return (.inFile(path: file.path), file) }
             if closed.count < lacking.count { lacking = Array(closed.keys) }
         }
+
         if local.keys.allSatisfy({ Self.k3sNames.contains(where: $0.name.hasPrefix) }) { return (.inData, nil) }
         return (.missing(names: lacking.map(\.name).sorted()), nil)
     }
@@ -55,10 +58,12 @@ struct EncryptedSecrets {
         func field(_ name: String, of node: YAMLNode?) -> YAMLNode? {
             (try? node?.members())?.first { $0.name == name }?.value
         }
+
         let root = (try? YAMLNode.documents(in: String(decoding: bytes, as: UTF8.self)))?.first
         let entries = (field("resources", of: root)?.elements ?? []).flatMap {
             field("providers", of: $0)?.elements ?? []
         }
+
         return entries.flatMap { (try? $0.members()) ?? [] }.flatMap { provider in
             (field("keys", of: provider.value)?.elements ?? []).compactMap { entry in
                 guard let name = field("name", of: entry)?.text, let text = field("secret", of: entry)?.text,
@@ -69,8 +74,8 @@ struct EncryptedSecrets {
         }
     }
 
-    /// With `aescbc`, the first block is the initial vector, and the second must give the beginning of an object. For
-    /// the other providers, the key's name counts.
+    /// Returns whether a key decrypts the sample. With `aescbc`, the first block is the initialization vector, and the
+    /// second must decrypt to the beginning of an object. For other providers, a matching name is enough.
     private static func opens(_ sample: [UInt8], _ candidate: (key: Key, secret: [UInt8])) -> Bool {
         guard candidate.key.provider == "aescbc" else { return true }
         let ciphers = [16: EVP_aes_128_cbc(), 24: EVP_aes_192_cbc(), 32: EVP_aes_256_cbc()]
@@ -78,6 +83,7 @@ struct EncryptedSecrets {
             let context = EVP_CIPHER_CTX_new()
         else { return false }
         defer { EVP_CIPHER_CTX_free(context) }
+
         var plain = [UInt8](repeating: 0, count: 2 * blockBytes)
         var count: Int32 = 0
         let isDone =

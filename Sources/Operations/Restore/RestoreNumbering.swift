@@ -5,8 +5,8 @@ import MartletToolSupport
 
 /// Keeps a restored cluster from repeating the revisions or the ID of the data that it replaces. It has no I/O.
 ///
-/// A member that is restored alone can choose both. Several members must agree on them, though each has other old data.
-/// So they follow the flags, and a member refuses flags that do not suffice.
+/// A member that is restored alone can choose both. Several members must agree on them, although each has different old
+/// data. So they follow the flags, and a member refuses flags that do not suffice.
 struct RestoreNumbering {
     let old: ReplacedData
     let isAlone: Bool
@@ -18,10 +18,12 @@ struct RestoreNumbering {
     /// - Parameter newest: The newest revision that the backups know.
     func skippedRevisions(after newest: Int64) throws(CommandError) -> Int64 {
         guard bump > 0, let revision = old.revision, revision > newest else { return 0 }
+
         let lead = revision - newest
         if isAlone { return lead }
         // The same command may run twice on a host.
         if lead < bump || lead == bump && old.isUnused { return 0 }
+
         // A round number with a margin also suffices on the other hosts.
         let step = BackupRetention.revisionBump
         let enough = (UInt64(lead) + UInt64(step / 2)) / UInt64(step) * UInt64(step) + UInt64(step)
@@ -39,12 +41,13 @@ struct RestoreNumbering {
                 + "every member with a new --initial-cluster-token, including those that are already restored")
     }
 
-    /// Says what the restore has given up; nil if the directory held nothing.
+    /// Describes what the restore has replaced; nil if the directory held nothing.
     func account(of backupRevision: Int64) -> String? {
         old.exists || old.revision != nil ? "Replaced \(replaced) by revision \(backupRevision) of the backup" : nil
     }
 
-    /// For an operator who has named no moment, and so expects to lose nothing; nil if nothing is lost.
+    /// Warns that the newest backup is behind the replaced data; nil if it is not. An operator who has named no moment
+    /// expects to lose nothing.
     func warning(ofNewestBackup backupRevision: Int64) -> String? {
         guard let revision = old.revision, revision > backupRevision, !old.isUnused else { return nil }
         return "the newest backup, of revision \(backupRevision), \(old.isRevisionBound ? "may be" : "is") behind "
@@ -56,7 +59,7 @@ struct RestoreNumbering {
         old.revision.map { (old.isRevisionBound ? "at most " : "") + "revision \($0)" } ?? "an unknown revision"
     }
 
-    /// Says what may be repeated all the same; nil if nothing is.
+    /// Warns that revisions or the cluster ID may still be reused; nil if they are not.
     func warning(restoredRevision: Int64) -> String? {
         guard let revision = old.revision else {
             guard old.exists else { return nil }
@@ -66,6 +69,7 @@ struct RestoreNumbering {
                 + "that clients have seen\(unchecked). If this cluster was restored before, restore again with a "
                 + "--bump-revision above its last revision"
         }
+
         guard revision > restoredRevision else { return nil }
         return
             "the old data may have reached revision \(revision), so the revisions after \(restoredRevision) will be "

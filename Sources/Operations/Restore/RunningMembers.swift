@@ -3,12 +3,13 @@ import MartletTransport
 import NIOCore
 import NIOPosix
 
-/// Finds the members of a cluster that still run. It only opens a TCP connection to each peer URL, because a restore may
-/// have no certificate that the port would accept. Silence proves nothing, so this catches only a host that was forgotten.
+/// Finds the members of a cluster that still run. It only opens a TCP connection to each peer URL, because a restore
+/// may have no certificate that the port would accept. A failed connection does not prove that a member has stopped, so
+/// this catches only a host that was forgotten.
 enum RunningMembers {
     private static let timeout = TimeAmount.seconds(2)
 
-    /// Describes each member that answers.
+    /// Describes each member that accepts a connection.
     ///
     /// - Parameter heldPort: a port that the caller itself has opened at this host's addresses.
     static func find(among members: [ClusterMember], heldPort: Int?) -> [String] {
@@ -24,10 +25,12 @@ enum RunningMembers {
                 }
             }
         }
+
         return dials.compactMap { dial in
             guard let channel = try? dial.channel.wait() else { return nil }
             defer { channel.close(promise: nil) }
-            // A connection to an own address also comes from that address.
+
+            // A connection to one of this host's addresses also comes from that address.
             let isHere = channel.localAddress?.ipAddress == channel.remoteAddress?.ipAddress
             return heldPort != nil && isHere && channel.remoteAddress?.port == heldPort ? nil : dial.title
         }

@@ -2,7 +2,7 @@ import MartletHost
 import MartletHostPlans
 import MartletMVCC
 
-/// What one state of the backups has of k3s and its servers.
+/// What one state of the backups contains about k3s and its servers.
 struct SavedServer {
     private var records: [ServerRecord] = []
     private var bootstrapKeys: [String] = []
@@ -26,8 +26,8 @@ struct SavedServer {
         return records
     }
 
-    /// A record can lag behind a rotation. So the token and the Secrets' keys may come from later records, from the
-    /// recovery files, and from this host.
+    /// Adds the facts about k3s to `backup`. The saved server settings can lag behind a rotation, so the token and the
+    /// Secrets' keys may also come from later settings, from the recovery files, and from this host.
     func describe(in backup: inout BackupFacts, later: [ServerRecord], files: [RecoveryFile], on host: HostFacts)
     {
         backup.hasK3sData = !bootstrapKeys.isEmpty
@@ -43,6 +43,7 @@ struct SavedServer {
         let recorded = ([server].compactMap { $0 } + records + later).flatMap(\.files).filter { $0.role == .policy }
         let (keys, file) = secrets.keys(
             among: policies(host.attachments) + recorded + files.flatMap { policies($0.attachments) })
+
         if keys == .inData { server?.settings[SharedSettings.encryption] = ["true"] }
         if let file { server?.encrypt(with: file) }
         backup.secrets = keys
@@ -56,6 +57,7 @@ extension ServerRecord {
         let (list, argument) = ("kube-apiserver-arg", "encryption-provider-config=")
         let earlier = shared.entries[SharedSettings.encryptionFile]
         guard earlier != file.path || !files.contains(file) else { return }
+
         files = [file] + files.filter { $0.path != earlier && $0.path != file.path }
         settings[list] =
             (settings[list] ?? []).filter { !$0.drop { $0 == "-" }.hasPrefix(argument) } + [argument + file.path]

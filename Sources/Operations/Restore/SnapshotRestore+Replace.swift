@@ -20,6 +20,7 @@ extension SnapshotRestore {
         guard salvages || holdsMember || files.resolved(source.address) != files.resolved(plan.dataDirectory) else {
             throw CommandError.badArguments("--data-dir names the backups: give the member's data directory")
         }
+
         let replacement = try failingCommand {
             try DirectoryReplacement(plan.dataDirectory, logDirectory: plan.walDirectory)
         }
@@ -27,13 +28,16 @@ extension SnapshotRestore {
         if replacement.hasRolledBack {
             warn("an earlier restore was interrupted. The old data was put back first")
         }
+
         let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
-        // With all of these flags, a store that cannot even be opened is not asked for its members.
+        // If the flags name the members, they are not read from the old store, which may be too damaged to open.
         let isNamed = name != nil && !initialCluster.isEmpty
         var stored = isNamed ? nil : StoredMembers(directory)
         let old = ReplacedData(directory)
         var plan = plan
         try setMembers(of: &plan, keeping: stored, replacement)
+
+        // The new data is staged beside the old, which stays in place until the commit.
         var staged = plan
         staged.dataDirectory = replacement.newData
         staged.walDirectory = replacement.newLog
@@ -42,31 +46,38 @@ extension SnapshotRestore {
         staged.formerPeerURLs =
             (old.otherMembers ?? []).flatMap(\.peerURLs) + FormerPeers.urls(in: directory.log, files)
         UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog)
+
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0
         // Without --initial-cluster the member is alone, whatever name and URLs it gets below.
         let numbering = RestoreNumbering(old: old, isAlone: plan.members.count == 1, bump: plan.revisionBump)
         staged.saltsClusterID = numbering.isAlone
+
         var outcome = try restore(staged, progress, warn) { saved, staged in
             backupRevision = saved.image.currentRevision
             // The plan's bump already includes the later revisions of a backup location.
             let newest = saved.image.currentRevision.addingReportingOverflow(staged.revisionBump - numbering.bump)
             let skipped = try numbering.skippedRevisions(after: newest.overflow ? .max : newest.partialValue)
             staged.revisionBump = min(staged.revisionBump, .max - skipped) + skipped
+
+            // If neither the old store nor the flags name the members, they come from the backup.
             guard stored == nil, initialCluster.isEmpty else { return }
             stored = try StoredMembers(saved, in: parentDirectory(of: replacement.newData))
             try setMembers(of: &plan, keeping: stored, replacement)
             staged.members = plan.members
             staged.memberID = plan.memberID
         }
+
         try numbering.check(clusterID: outcome.result.clusterID)
         if old.otherMembers == nil, let stored, stored.all.count > 1 { try checkStopped(stored.all, plan) }
         let stagedLog = DataDirectory(staged.dataDirectory, logDirectory: staged.walDirectory).log
         let known = (old.otherMembers ?? []) + (stored?.all ?? [])
         let noteOfOthers = try settleOldMembers(known, plan, replacement, stagedLog: stagedLog)
+
         UnfinishedStore.ignoreSignals()
         let stamp = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
         try failingCommand { try replacement.commit(stamp: stamp) }
+
         outcome.replacement = numbering.account(of: backupRevision)
         let lacksLog = old.lacksLog && plan.walDirectory.isEmpty
         outcome.warnings = [
@@ -86,6 +97,7 @@ extension SnapshotRestore {
         let others = members.filter { $0.peerURLs != plan.members[0].peerURLs }
         let running = RunningMembers.find(among: others, heldPort: heldPort)
         guard !running.isEmpty else { return }
+
         throw .failure(
             "other members of the old cluster still respond: \(running.joined(separator: ", ")). Clients could write "
                 + "to both clusters, and lose those writes. Nothing was changed. Stop the service on those hosts, and "
@@ -96,7 +108,7 @@ extension SnapshotRestore {
 
     /// Decides whether the members of the old cluster stop when they reach the restored one, and says so.
     ///
-    /// They do only if all are silent now. A restore beside members that run may be a rehearsal, and stops nobody.
+    /// They stop only if none of them responds now. A restore beside running members may be a test, and stops nobody.
     private func settleOldMembers(
         _ known: [ClusterMember], _ plan: DataDirectoryRestore.Plan, _ replacement: DirectoryReplacement,
         stagedLog: String
@@ -104,10 +116,12 @@ extension SnapshotRestore {
         let files = SystemFileSystem()
         let urls = FormerPeers.urls(in: stagedLog, files).filter { (try? ServerURL($0))?.host != "localhost" }
         guard plan.members.count == 1, !urls.isEmpty else { return nil }
+
         let former = urls.map { url in
             ClusterMember(id: .none, name: known.first { $0.peerURLs.contains(url) }?.name ?? "", peerURLs: [url])
         }
         let names = former.map { $0.name.isEmpty ? $0.peerURLs[0] : $0.name }.joined(separator: ", ")
+
         // Only a member with its old key can prove the restore to the others.
         guard replacement.hasAuthority, !ignoresRunningMembers,
             RunningMembers.find(among: former, heldPort: heldPort).isEmpty
@@ -116,6 +130,7 @@ extension SnapshotRestore {
                 "Old members that are running, or start later, keep serving their old data: \(names). `martletctl "
                 + "doctor` then reports two clusters"
         }
+
         try failingCommand { try StartMarkers(in: stagedLog, files).clear(.beside) }
         return "Old members that are started serve their old data until they reach this host, and then stop: \(names)"
     }
@@ -136,19 +151,22 @@ extension SnapshotRestore {
         let own =
             all.first { $0.name == name } ?? all.first { $0.id == stored?.ownID } ?? (all.count == 1 ? all[0] : nil)
         let hasTokens = replacement.hasAuthority || all.contains { !$0.key.isEmpty }
-        // The same command on every host would make as many clusters.
+
+        // The same command on every host would create a separate cluster on each.
         if initialCluster.isEmpty, all.count > 1, !hasTokens {
             let list = all.flatMap { member in member.peerURLs.map { "\(member.name)=\($0)" } }.sorted()
             throw CommandError.failure(
                 "the cluster has \(all.count) members. Restore each of them with its --name and --initial-cluster "
                     + "\(list.joined(separator: ",")), or list only this member there to continue with a single member")
         }
+
         let keptName = own.flatMap { $0.name.isEmpty ? nil : $0.name }
         let ownName = name ?? keptName ?? Self.defaultName
         let urls = peerURLs.map { $0.split(separator: ",").map(String.init) } ?? own?.peerURLs
         let alone = (urls ?? [Self.defaultPeerURL]).map { "\(ownName)=\($0)" }.joined(separator: ",")
         (plan.members, plan.memberID) = try members(
             initialCluster.isEmpty ? alone : initialCluster, own: ownName, advertised: peerURLs)
+
         guard plan.members.count == 1 || !replacement.hasAuthority else {
             throw CommandError.failure(
                 "this member belongs to a cluster with join tokens: restore it without --initial-cluster, and add the "
@@ -166,10 +184,12 @@ extension SnapshotRestore {
             replacement.keptDirectories.isEmpty
                 ? "Nothing was replaced: \(plan.dataDirectory) held no data. Check that it is the member's directory"
                 : "The old data is in \(replacement.keptDirectories.joined(separator: " and "))")
+
         let all = stored?.all ?? []
         guard plan.members.count == 1, replacement.hasAuthority || all.contains(where: { !$0.key.isEmpty }) else {
             return notes
         }
+
         notes.append(
             replacement.hasAuthority
                 ? "The cluster's CA is kept, so the clients' certificates stay valid"

@@ -15,11 +15,13 @@ extension SnapshotRestore {
             throw CommandError.badArguments(
                 "--salvage gives the newest state: leave out --to-revision, --to-time, --chain and --history")
         }
+
         let source = source.address
         let target = replaces ? DataDirectory(dataDirectory, logDirectory: logDirectory) : nil
         let salvage = try Salvage(
             of: source, logDirectory: salvageLogDirectory, replacing: target, progress: progress)
         let result = try salvage.restore(plan, scratch: scratch, complete: complete)
+
         let certificates = DataLayout(source).member + "/pki"
         var outcome = Outcome(
             memberID: plan.memberID, result: result, report: Self.text(of: salvage.report, source: source))

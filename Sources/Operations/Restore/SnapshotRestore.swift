@@ -1,5 +1,5 @@
-// Restore: makes a data directory from a snapshot, a backup location or a damaged directory. `snapshot restore` and the
-// steps of `martletctl restore` both use it.
+// Restore: creates a data directory from a snapshot, a backup location or a damaged directory. `snapshot restore` and
+// the steps of `martletctl restore` both use it.
 //
 // Owner thread: the caller's. Calls block. Invariant: a failure leaves the directory as it was.
 
@@ -19,7 +19,8 @@ import MartletTransportSecurity
 
 /// The request for a restore. Its fields have the meaning of the flags of `snapshot restore`.
 package struct SnapshotRestore {
-    /// What a restore has made. The caller prints it when the work is done, because a closed pipe ends the process.
+    /// The result of a restore. The caller prints it only when the work is done, because a write to a closed pipe would
+    /// kill the process.
     package struct Outcome {
         package var memberID: MemberID
         package let result: DataDirectoryRestore.Result
@@ -27,7 +28,7 @@ package struct SnapshotRestore {
         package var report = ""
         /// The lines that say what is left to do.
         package var notes: [String] = []
-        /// Says which revision has given way to which; nil if nothing was replaced.
+        /// Says which revision was replaced by which; nil if nothing was replaced.
         package var replacement: String?
         package var warnings: [String] = []
         /// The directories with the replaced data.
@@ -36,7 +37,7 @@ package struct SnapshotRestore {
         var isNewestOfLocation = false
     }
 
-    /// Hears of a doubt at once, because it may explain a failure that follows.
+    /// Receives a warning immediately, because it may explain a failure that follows.
     package typealias Warn = (String) -> Void
 
     private static let noteOfVolatileMark: String =
@@ -47,7 +48,7 @@ package struct SnapshotRestore {
     package static let defaultName = "default"
     package static let defaultPeerURL = "http://localhost:2380"
 
-    /// Its address may also name a file, or with `salvages` a data directory.
+    /// The backup location. Its address may also name a file, or with `salvages` a data directory.
     let source: LocationSettings
     let dataDirectory: String
     package var logDirectory = ""
@@ -68,7 +69,7 @@ package struct SnapshotRestore {
     package var peerURLs: String?
     package var endsHistory = false
     package var ignoresRunningMembers = false
-    /// A port that the caller has opened on this host. What answers there is no member.
+    /// A port that the caller has opened on this host. A connection to it does not show a running member.
     package var heldPort: Int?
 
     package init(source: LocationSettings, dataDirectory: String) {
@@ -84,6 +85,7 @@ package struct SnapshotRestore {
         plan.walDirectory = logDirectory
         plan.ending.endsRestored = endsHistory
         plan.soughtKey = Bytes(utf8: HostKey.volatileMark)
+
         var outcome = replaces ? try replaceData(plan, progress, warn) : try makeData(plan, progress, warn)
         if outcome.result.hasSoughtKey { outcome.notes.append(Self.noteOfVolatileMark) }
         return outcome
@@ -95,6 +97,7 @@ package struct SnapshotRestore {
         var plan = plan
         let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
         UnfinishedStore.removeOnSignal(DataLayout(plan.dataDirectory), logDirectory: directory.log)
+
         let name = name ?? Self.defaultName
         (plan.members, plan.memberID) = try members(
             initialCluster.isEmpty ? "\(name)=\(Self.defaultPeerURL)" : initialCluster, own: name,
@@ -109,6 +112,7 @@ package struct SnapshotRestore {
         let cluster = try InitialCluster(parsing: list)
         try cluster.validate(
             own: name, advertised: advertised.map { try ServerURL.list($0) } ?? cluster.urls(of: name) ?? [])
+
         func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
             let urls = urls.map(\.description).sorted()
             let id = ClusterIdentity.memberID(peerURLs: urls, token: initialClusterToken, sha1: Digest.sha1)
@@ -128,17 +132,21 @@ package struct SnapshotRestore {
         let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
         let log = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory).log
         try failingCommand { try TargetDisk(log).checkRoom(for: TargetDisk.logBytesMin) }
+
         if salvages { return try rescue(plan, scratch: scratch, progress, complete: complete) }
         guard salvageLogDirectory.isEmpty else { throw CommandError.badArguments("--salvage-wal-dir needs --salvage") }
+
         guard source.isURL || (try? SystemFileSystem().isDirectory(path)) == true else {
             guard target == .newest, chain == nil, history == nil else {
                 throw CommandError.badArguments(
                     "--to-revision, --to-time, --chain and --history need a backup location (a directory or a bucket), "
                         + "not a single file")
             }
+
             return try failingCommand {
                 try AgeReader.withContent(of: path, identities: identities, in: scratch) {
                     var saved = try SavedSnapshot(path: $0, checksHash: checksHash, progress: progress)
+
                     if saved.hasEtcdFormat, !checksHash {
                         saved = Self.addingLog(to: saved, at: path, scratch: scratch, progress, warn)
                     }
@@ -147,6 +155,7 @@ package struct SnapshotRestore {
                             "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to a "
                                 + "minute of writes: \(reason)")
                     }
+
                     var plan = plan
                     try complete(saved, &plan)
                     return Outcome(memberID: plan.memberID, result: try saved.restore(plan))
@@ -158,6 +167,7 @@ package struct SnapshotRestore {
             throw CommandError.failure(
                 "\(path) is a data directory: give \(store) and --skip-hash-check, or --salvage if it is damaged")
         }
+
         source.warnings.forEach(warn)
         let archive = try openArchive()
         if isTimeRelative { try failingCommand { try archive.checkClock(now: UTCTime.now) } }
@@ -165,6 +175,7 @@ package struct SnapshotRestore {
         if chain == nil, history == nil, let old = plan.ending.replaced {
             archive.replacedHistories = (old.history.map { [$0] } ?? []) + old.ancestors.map(\.history)
         }
+
         return try failingCommand {
             try archive.withState(at: target, warn: warn) { saved, moment, title in
                 var plan = plan
@@ -172,6 +183,7 @@ package struct SnapshotRestore {
                 // Clients may have seen the revisions after the restored one.
                 let later = plan.revisionBump > 0 ? max(0, archive.newestRevision - moment.revision) : 0
                 plan.revisionBump = min(plan.revisionBump, .max - later) + later
+
                 try complete(saved, &plan)
                 return Outcome(
                     memberID: plan.memberID, result: try saved.restore(plan),
@@ -185,6 +197,7 @@ package struct SnapshotRestore {
         to store: SavedSnapshot, at path: String, scratch: String?, _ progress: @escaping TransferProgress, _ warn: Warn
     ) -> SavedSnapshot {
         guard path.split(separator: "/").last == "db" else { return store }
+
         let gap = "the store \(path) may lack etcd's last writes: "
         let (whole, end) = (HostFiles.resolved(path), "/member/snap/db")
         do {
@@ -192,6 +205,7 @@ package struct SnapshotRestore {
             guard let etcd = try StoppedEtcd(String(whole.dropLast(end.count))) else {
                 throw CommandError.failure("etcd is using it")
             }
+
             let copy = try etcd.copy(in: scratch, progress: progress)
             if copy.undecidedCount > 0 {
                 warn(

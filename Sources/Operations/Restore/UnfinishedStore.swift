@@ -1,11 +1,11 @@
 import Glibc
 import MartletMemberCore
 
-/// Makes an interruption of a restore remove the unfinished store, which is in clear text.
+/// Removes the unfinished store if a signal interrupts a restore, because that file is not encrypted.
 enum UnfinishedStore {
     private static let signals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT]
-    // These are set once, before the restore writes a file.
-    /// What a signal removes, in this order.
+    // These variables are set once, before the restore writes a file.
+    //
     nonisolated(unsafe) private static var paths: [UnsafeMutablePointer<CChar>] = []
     /// The directory of the new log. Once that exists, the first path is only emptied: a member would take a log
     /// without a store for its own, but refuses to start beside that file.
@@ -14,7 +14,7 @@ enum UnfinishedStore {
     /// one.
     nonisolated(unsafe) private static var stagedLog: OpaquePointer?
 
-    /// For the directories that the restore makes beside the old data.
+    /// Makes a signal remove the directories that the restore stages beside the old data.
     static func removeOnSignal(staged layout: DataLayout, logDirectory: String) {
         install([
             layout.restorePart, layout.restorePart + "-lock", layout.store, layout.snap, layout.member,
@@ -23,17 +23,18 @@ enum UnfinishedStore {
         if mkdir(logDirectory, 0o700) == 0 { stagedLog = opendir(logDirectory) }
     }
 
-    /// For the member's own directory. What is there already stays.
+    /// Makes a signal remove what the restore creates in the member's own directory. Existing files stay.
     static func removeOnSignal(_ layout: DataLayout, logDirectory: String) {
         func isNew(_ path: String) -> Bool { access(path, F_OK) != 0 }
         guard isNew(layout.restorePart) else { return }
+
         if isNew(logDirectory) { log = strdup(logDirectory) }
         install(
             [layout.restorePart, layout.restorePart + "-lock", layout.snap, layout.member, layout.directory].filter(
                 isNew))
     }
 
-    /// Lets the last steps of a restore run to their end.
+    /// Lets the last steps of a restore finish without interruption.
     static func ignoreSignals() { for number in signals { signal(number, SIG_IGN) } }
 
     private static func install(_ list: [String]) {
@@ -51,7 +52,8 @@ enum UnfinishedStore {
                 signal(number, SIG_DFL)
                 raise(number)
             }
-            // Under nohup, the restore goes on.
+
+            // A signal that was ignored, as under nohup, stays ignored.
             if unsafeBitCast(earlier, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, SIG_IGN) }
         }
     }
