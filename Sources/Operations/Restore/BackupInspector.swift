@@ -41,9 +41,8 @@ package struct BackupInspector {
 
     /// Checks that the location is writable, by writing a small file and removing it.
     package func checkWriting() throws {
-        let (location, name) = (
-            try locationSettings.openWaiting(), "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex()
-        )
+        let location = try locationSettings.openWaiting()
+        let name = "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex()
         var content: Bytes? = Bytes(Array("check\n".utf8))
         try location.write(name) { content.take() }
 
@@ -196,8 +195,8 @@ package struct BackupInspector {
         backup.newestRevision = end?.revision ?? backup.revision
         backup.newestSeconds = Int64(end?.seconds ?? 0)
         backup.warnings = doubts.map(\.text)
-        backup.hasSeveralHistories =
-            doubts.contains { $0.kind == .forked } || archive.histories.count > 1 && !doubts.isEmpty
+        let isForked = doubts.contains { $0.kind == .forked }
+        backup.hasSeveralHistories = isForked || (archive.histories.count > 1 && !doubts.isEmpty)
 
         backup.choice.history = backup.history.isEmpty ? nil : backup.history
         backup.choice.chain = request.chain

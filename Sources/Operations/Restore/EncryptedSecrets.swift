@@ -45,9 +45,11 @@ struct EncryptedSecrets {
         var lacking = Array(local.keys)
         for file in files {
             let secrets = Self.secrets(in: file.content ?? [])
-            let closed = local.filter { key, sample in !secrets.contains { $0.key == key && Self.opens(sample, $0) } }
-            if closed.isEmpty { return (.inFile(path: file.path), file) }
-            if closed.count < lacking.count { lacking = Array(closed.keys) }
+            let undecryptable = local.filter { key, sample in
+                !secrets.contains { $0.key == key && Self.opens(sample, $0) }
+            }
+            if undecryptable.isEmpty { return (.inFile(path: file.path), file) }
+            if undecryptable.count < lacking.count { lacking = Array(undecryptable.keys) }
         }
 
         if local.keys.allSatisfy({ Self.k3sNames.contains(where: $0.name.hasPrefix) }) { return (.inData, nil) }

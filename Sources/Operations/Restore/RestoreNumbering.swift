@@ -22,7 +22,8 @@ struct RestoreNumbering {
         let lead = revision - newest
         if isAlone { return lead }
         // The same command may run twice on a host.
-        if lead < bump || lead == bump && old.isUnused { return 0 }
+        let isRepeatedRestore = lead == bump && old.isUnused
+        if lead < bump || isRepeatedRestore { return 0 }
 
         // A round number with a margin also suffices on the other hosts.
         let step = BackupRetention.revisionBump

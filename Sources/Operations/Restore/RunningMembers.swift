@@ -32,7 +32,8 @@ enum RunningMembers {
 
             // A connection to one of this host's addresses also comes from that address.
             let isHere = channel.localAddress?.ipAddress == channel.remoteAddress?.ipAddress
-            return heldPort != nil && isHere && channel.remoteAddress?.port == heldPort ? nil : dial.title
+            let isHeldByCaller = heldPort != nil && isHere && channel.remoteAddress?.port == heldPort
+            return isHeldByCaller ? nil : dial.title
         }
     }
 }

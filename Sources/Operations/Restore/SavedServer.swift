@@ -28,8 +28,7 @@ struct SavedServer {
 
     /// Adds the facts about k3s to `backup`. The saved server settings can lag behind a rotation, so the token and the
     /// Secrets' keys may also come from later settings, from the recovery files, and from this host.
-    func describe(in backup: inout BackupFacts, later: [ServerRecord], files: [RecoveryFile], on host: HostFacts)
-    {
+    func describe(in backup: inout BackupFacts, later: [ServerRecord], files: [RecoveryFile], on host: HostFacts) {
         backup.hasK3sData = !bootstrapKeys.isEmpty
         let tokens = files.flatMap(\.k3sTokens) + host.k3sTokens + (records + later).flatMap(\.tokens)
         backup.k3sToken = tokens.first { bootstrapKeys.contains(StoreInspector.bootstrapKey(of: $0)) }
@@ -54,7 +53,8 @@ struct SavedServer {
 extension ServerRecord {
     /// Makes this file the API server's `encryption-provider-config`.
     fileprivate mutating func encrypt(with file: File) {
-        let (list, argument) = ("kube-apiserver-arg", "encryption-provider-config=")
+        let list = "kube-apiserver-arg"
+        let argument = "encryption-provider-config="
         let earlier = shared.entries[SharedSettings.encryptionFile]
         guard earlier != file.path || !files.contains(file) else { return }
 

@@ -186,9 +186,9 @@ extension SnapshotRestore {
                 : "The old data is in \(replacement.keptDirectories.joined(separator: " and "))")
 
         let all = stored?.all ?? []
-        guard plan.members.count == 1, replacement.hasAuthority || all.contains(where: { !$0.key.isEmpty }) else {
-            return notes
-        }
+        guard plan.members.count == 1 else { return notes }
+        let hasTokens = replacement.hasAuthority || all.contains { !$0.key.isEmpty }
+        guard hasTokens else { return notes }
 
         notes.append(
             replacement.hasAuthority

@@ -126,7 +126,6 @@ package struct SnapshotRestore {
         _ plan: DataDirectoryRestore.Plan, _ progress: @escaping TransferProgress, _ warn: Warn,
         complete: (SavedSnapshot, inout DataDirectoryRestore.Plan) throws -> Void = { _, _ in }
     ) throws -> Outcome {
-        let path = source.address
         // The system's directory for temporary files may be small, or in memory.
         let parent = parentDirectory(of: plan.dataDirectory)
         let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
@@ -136,32 +135,47 @@ package struct SnapshotRestore {
         if salvages { return try rescue(plan, scratch: scratch, progress, complete: complete) }
         guard salvageLogDirectory.isEmpty else { throw CommandError.badArguments("--salvage-wal-dir needs --salvage") }
 
-        guard source.isURL || (try? SystemFileSystem().isDirectory(path)) == true else {
-            guard target == .newest, chain == nil, history == nil else {
-                throw CommandError.badArguments(
-                    "--to-revision, --to-time, --chain and --history need a backup location (a directory or a bucket), "
-                        + "not a single file")
-            }
+        let isLocation = source.isURL || (try? SystemFileSystem().isDirectory(source.address)) == true
+        if isLocation { return try restoreFromLocation(plan, scratch: scratch, progress, warn, complete: complete) }
+        return try restoreFromFile(plan, scratch: scratch, progress, warn, complete: complete)
+    }
 
-            return try failingCommand {
-                try AgeReader.withContent(of: path, identities: identities, in: scratch) {
-                    var saved = try SavedSnapshot(path: $0, checksHash: checksHash, progress: progress)
+    private func restoreFromFile(
+        _ plan: DataDirectoryRestore.Plan, scratch: String?, _ progress: @escaping TransferProgress, _ warn: Warn,
+        complete: (SavedSnapshot, inout DataDirectoryRestore.Plan) throws -> Void
+    ) throws -> Outcome {
+        let path = source.address
+        guard target == .newest, chain == nil, history == nil else {
+            throw CommandError.badArguments(
+                "--to-revision, --to-time, --chain and --history need a backup location (a directory or a bucket), "
+                    + "not a single file")
+        }
 
-                    if saved.hasEtcdFormat, !checksHash {
-                        saved = Self.addingLog(to: saved, at: path, scratch: scratch, progress, warn)
-                    }
-                    if let reason = saved.reasonForGap {
-                        warn(
-                            "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to a "
-                                + "minute of writes: \(reason)")
-                    }
+        return try failingCommand {
+            try AgeReader.withContent(of: path, identities: identities, in: scratch) {
+                var saved = try SavedSnapshot(path: $0, checksHash: checksHash, progress: progress)
 
-                    var plan = plan
-                    try complete(saved, &plan)
-                    return Outcome(memberID: plan.memberID, result: try saved.restore(plan))
+                if saved.hasEtcdFormat, !checksHash {
+                    saved = Self.addingLog(to: saved, at: path, scratch: scratch, progress, warn)
                 }
+                if let reason = saved.reasonForGap {
+                    warn(
+                        "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to a "
+                            + "minute of writes: \(reason)")
+                }
+
+                var plan = plan
+                try complete(saved, &plan)
+                return Outcome(memberID: plan.memberID, result: try saved.restore(plan))
             }
         }
+    }
+
+    private func restoreFromLocation(
+        _ plan: DataDirectoryRestore.Plan, scratch: String?, _ progress: @escaping TransferProgress, _ warn: Warn,
+        complete: (SavedSnapshot, inout DataDirectoryRestore.Plan) throws -> Void
+    ) throws -> Outcome {
+        let path = source.address
         let store = DataLayout(path).store
         if access(store, F_OK) == 0, (try? openArchive()) == nil {
             throw CommandError.failure(
@@ -171,7 +185,8 @@ package struct SnapshotRestore {
         source.warnings.forEach(warn)
         let archive = try openArchive()
         if isTimeRelative { try failingCommand { try archive.checkClock(now: UTCTime.now) } }
-        (archive.scratchParent, archive.progress) = (scratch, progress)
+        archive.scratchParent = scratch
+        archive.progress = progress
         if chain == nil, history == nil, let old = plan.ending.replaced {
             archive.replacedHistories = (old.history.map { [$0] } ?? []) + old.ancestors.map(\.history)
         }
@@ -199,10 +214,11 @@ package struct SnapshotRestore {
         guard path.split(separator: "/").last == "db" else { return store }
 
         let gap = "the store \(path) may lack etcd's last writes: "
-        let (whole, end) = (HostFiles.resolved(path), "/member/snap/db")
+        let resolvedPath = HostFiles.resolved(path)
+        let storeSuffix = "/member/snap/db"
         do {
-            guard whole.hasSuffix(end) else { throw CommandError.failure("its log is not beside it") }
-            guard let etcd = try StoppedEtcd(String(whole.dropLast(end.count))) else {
+            guard resolvedPath.hasSuffix(storeSuffix) else { throw CommandError.failure("its log is not beside it") }
+            guard let etcd = try StoppedEtcd(String(resolvedPath.dropLast(storeSuffix.count))) else {
                 throw CommandError.failure("etcd is using it")
             }
 

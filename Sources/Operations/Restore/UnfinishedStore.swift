@@ -4,8 +4,9 @@ import MartletMemberCore
 /// Removes the unfinished store if a signal interrupts a restore, because that file is not encrypted.
 enum UnfinishedStore {
     private static let signals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT]
+
     // These variables are set once, before the restore writes a file.
-    //
+    /// The paths that a signal removes, in this order.
     nonisolated(unsafe) private static var paths: [UnsafeMutablePointer<CChar>] = []
     /// The directory of the new log. Once that exists, the first path is only emptied: a member would take a log
     /// without a store for its own, but refuses to start beside that file.
