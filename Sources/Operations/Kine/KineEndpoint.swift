@@ -146,8 +146,8 @@ package final class KineEndpoint: KineSource {
         return widest
     }
 
-    /// Each page starts at the last key of the page before. Versions of kine differ in whether they repeat that key, and
-    /// databases in how they treat the zero byte that usually follows it. Old versions list in revision order.
+    /// Each page starts at the last key of the page before. Versions of kine differ in whether they repeat that key,
+    /// and databases in how they treat the zero byte that usually follows it. Old versions list in revision order.
     private func list(_ range: KeyRange, count: Int64, _ client: EtcdClient) async throws {
         var request = Etcdserverpb_RangeRequest()
         request.key = range.start

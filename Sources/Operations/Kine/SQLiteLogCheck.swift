@@ -79,8 +79,9 @@ enum SQLiteLogCheck {
         return endsWithCommit && (end != nil || hasWholeFrames)
     }
 
-    /// The size that the write-ahead file must have by its index, the file with the ending `-shm`. It is 0 if the database
-    /// has all writes and `isEmpty` is true, and nil if the index cannot be read. Source: "The WAL-Index File Format".
+    /// The size that the write-ahead file must have by its index, the file with the ending `-shm`. It is 0 if the
+    /// database has all writes and `isEmpty` is true, and nil if the index cannot be read. Source: "The WAL-Index File
+    /// Format".
     static func expectedBytes(by index: any File, isEmpty: Bool) throws -> Int? {
         let header = try index.read(count: 100, at: 0)
         guard header.count == 100 else { return nil }

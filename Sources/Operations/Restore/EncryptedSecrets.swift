@@ -7,8 +7,8 @@ import MartletYAML
 
 /// The keys that the Secrets of a store need.
 ///
-/// An API server stores `k8s:enc:PROVIDER:v1:KEY:` and the ciphertext. Source: Kubernetes' "Encrypting Confidential Data
-/// at Rest".
+/// An API server stores `k8s:enc:PROVIDER:v1:KEY:` and the ciphertext. Source: Kubernetes' "Encrypting Confidential
+/// Data at Rest".
 struct EncryptedSecrets {
     private struct Key: Hashable {
         let provider: String

@@ -21,7 +21,8 @@ package final class BackupUpload {
         self.location = location
     }
 
-    /// Returns whether a file was written for exactly these recipients; false for an encrypted one of an earlier release.
+    /// Returns whether a file was written for exactly these recipients; false for an encrypted one of an earlier
+    /// release.
     package static func isWritten(
         _ name: BackupName, at location: any BackupLocation, for recipients: [AgeRecipient]
     ) throws -> Bool {

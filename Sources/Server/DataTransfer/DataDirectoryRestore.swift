@@ -101,7 +101,8 @@ package enum DataDirectoryRestore {
     ///
     /// - Parameters:
     ///   - image: the description of the stream that `fill` restores.
-    ///   - fill: restores the stream into the backend, and applies the adjustment before the meta entries are committed.
+    ///   - fill: restores the stream into the backend, and applies the adjustment before the meta entries are
+    ///     committed.
     /// - Throws: if a step fails, or if the data directory already holds data.
     package static func run(
         _ plan: Plan, image: Image, fileSystem: SystemFileSystem, sha1: ClusterIdentity.SHA1,

@@ -10,7 +10,8 @@ package struct SnapshotFileStatus: Sendable, Equatable {
     /// CRC-32C over the contents. The two formats give different values for one image.
     package var hash: UInt32
     package var revision: Int64
-    /// The number of existing keys. For a file that etcd 3.5 or 3.4 wrote, the number of all rows, as their tools count.
+    /// The number of existing keys. For a file that etcd 3.5 or 3.4 wrote, the number of all rows, as their tools
+    /// count.
     package var keyCount: Int
     /// The size without the SHA-256 at the end.
     package var sizeBytes: Int

@@ -16,7 +16,8 @@ package struct Branch: Equatable, Sendable {
         self.terms = terms
     }
 
-    /// True if the file ends with an entry of this branch. Where the store has forgotten the terms, their order decides.
+    /// True if the file ends with an entry of this branch. Where the store has forgotten the terms, their order
+    /// decides.
     package func contains(_ name: BackupName) -> Bool { name.precedes(entry) && !contradicts(name) }
 
     /// True if the entry is known to belong to this branch. An entry whose term is forgotten does not count.

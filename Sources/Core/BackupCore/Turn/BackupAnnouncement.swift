@@ -3,8 +3,8 @@ package import MartletPrimitives
 /// What a member tells the others about its backups.
 ///
 /// Format: one byte each, 0 or 1, for `isContinuous` and `hasRecipient`. Release 0.4.0 ends there. Then 4 bytes each,
-/// big-endian: the counts of the newest, daily and weekly snapshots, the interval in seconds, and `lagSeconds`. The first
-/// count is 0 without a rule. A later release may add bytes.
+/// big-endian: the counts of the newest, daily and weekly snapshots, the interval in seconds, and `lagSeconds`. The
+/// first count is 0 without a rule. A later release may add bytes.
 package struct BackupAnnouncement: Equatable, Sendable {
     package var isContinuous: Bool
     package var hasRecipient: Bool

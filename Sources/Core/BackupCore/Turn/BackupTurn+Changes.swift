@@ -21,8 +21,8 @@ struct ChainLink: Sendable {
     var audit: AuditState
 }
 
-/// The state of the lane that sends the changes. Each wake-up begins a round: ask the other members, check the location,
-/// send, take a chain over if there is none, and read back what could not be read before.
+/// The state of the lane that sends the changes. Each wake-up begins a round: ask the other members, check the
+/// location, send, take a chain over if there is none, and read back what could not be read before.
 struct ChangeLane: Sendable {
     enum Listing { case takeover(Term), probe, audit, review }
 
@@ -196,7 +196,8 @@ extension BackupTurn {
 
         if link.hasSnapshot {
             lag.endLoss()
-            // The backlog has the times at which this member applied the entries, which may be long after they were made.
+            // The backlog has the times at which this member applied the entries, which may be long after they were
+            // made.
             link.unreadSince = lossStart(among: names)
         } else if let since = lossStart(among: names) {
             lag.beginLoss(since: since)

@@ -3,8 +3,8 @@ import MartletPrimitives
 /// The state of the lane that saves snapshots and prunes. Each wake-up begins a round: ask the other members, list the
 /// location, make room if it has refused a write, save a snapshot if one is due, read it back, and only then prune.
 ///
-/// The newest name at the location decides when the next snapshot is due, so restarts neither delay backups nor displace
-/// old ones. A snapshot that cannot be read back stays, because it is not known to be bad.
+/// The newest name at the location decides when the next snapshot is due, so restarts neither delay backups nor
+/// displace old ones. A snapshot that cannot be read back stays, because it is not known to be bad.
 struct SnapshotLane: Sendable {
     /// A snapshot that this process has written.
     struct Attempt {

@@ -1,4 +1,5 @@
-/// The sizes that the files of a member's history had when it wrote them or first saw them. A smaller file was cut short.
+/// The sizes that the files of a member's history had when it wrote them or first saw them. A smaller file was cut
+/// short.
 struct FileLedger: Sendable {
     private struct Entry {
         /// Nil for a file that the location has stored wrongly.

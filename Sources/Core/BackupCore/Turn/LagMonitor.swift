@@ -12,8 +12,8 @@ struct LagMonitor: Sendable {
     private(set) var abandonedSince: Int?
     /// The start of an unusually long lag: the member's own, or that of its leader.
     private(set) var notedSince: Int?
-    /// True if the lag began before this member led. Its cause may be a damaged file that a listing does not show, so only
-    /// a new snapshot ends it.
+    /// True if the lag began before this member led. Its cause may be a damaged file that a listing does not show, so
+    /// only a new snapshot ends it.
     private(set) var isInherited = false
     private var savedSince: Int?
     private let usualMillisecondsMax: Int

@@ -7,7 +7,8 @@ package struct AgeRecipient: Sendable {
     let key: [UInt8]
 
     /// A stanza for the header of a file that names a set of recipients by a digest. A server cannot decrypt, and
-    /// learns from this whether its recipients have changed. Readers of age's format skip stanzas that they do not know.
+    /// learns from this whether its recipients have changed. Readers of age's format skip stanzas that they do not
+    /// know.
     static func label(of recipients: [AgeRecipient]) -> String {
         let keys = Array(Set(recipients.map { $0.key.hex() }).sorted().joined().utf8)
         return "-> martlet-recipients \(Array(keys.withUnsafeBytes(Digest.sha256).prefix(8)).hex())\n\n"

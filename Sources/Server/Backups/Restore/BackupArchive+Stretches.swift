@@ -33,8 +33,8 @@ package struct BackupStretch {
 extension BackupArchive {
     /// Divides the history that leads to a chain's end, or to a revision in that chain. The newest stretch comes first.
     ///
-    /// Each stretch has twice the snapshots of the one before. So a recent change is found quickly, and a search through
-    /// all backups restores only a few of their snapshots.
+    /// Each stretch has twice the snapshots of the one before. So a recent change is found quickly, and a search
+    /// through all backups restores only a few of their snapshots.
     package func stretches(leadingTo newest: BackupChain, revision: Int64?) -> [BackupStretch] {
         var stretches: [BackupStretch] = []
         for chain in predecessors(of: newest).reversed() {

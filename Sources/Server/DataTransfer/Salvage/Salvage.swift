@@ -10,9 +10,9 @@ import MartletWriteAheadLog
 
 /// Creates a new data directory from what is intact in a stopped member's store and log. The source is only read.
 ///
-/// The newest record of each key goes into a temporary store. A damaged one is looked up in the log (`ValueSearch`). The
-/// rest of the log is applied (`SalvageReplay`), and the result is restored like any store. Its history may have holes, so
-/// it counts as compacted.
+/// The newest record of each key goes into a temporary store. A damaged one is looked up in the log (`ValueSearch`).
+/// The rest of the log is applied (`SalvageReplay`), and the result is restored like any store. Its history may have
+/// holes, so it counts as compacted.
 package final class Salvage {
     private static let commitBytes = 4 << 20
 
@@ -140,7 +140,8 @@ package final class Salvage {
             throw TransferError("there is nothing to salvage: the store holds no data")
         }
 
-        // The old backups may have what is lost here, so the new cluster must not count as their successor (`Ancestor`).
+        // The old backups may have what is lost here, so the new cluster must not count as their successor
+        // (`Ancestor`).
         if !report.isComplete { saved.image.appliedIndex = Bootstrap.position.index }
 
         try complete(saved, &plan)

@@ -4,8 +4,8 @@ import MartletPrimitives
 
 /// Finds the values of damaged records in the part of the log that the store has applied.
 ///
-/// An entry does not say which revision it made, or whether it made one: a transaction may have failed. A put of the right
-/// key and size is taken in three cases:
+/// An entry does not say which revision it made, or whether it made one: a transaction may have failed. A put of the
+/// right key and size is taken in three cases:
 /// - It gives the record's checksum.
 /// - It has no condition, and is the last write of its key.
 /// - It is the only such put since an entry that made an intact record of a lower revision.
