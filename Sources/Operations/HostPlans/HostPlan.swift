@@ -1,11 +1,14 @@
 // Plans for `martletctl setup`, `invite`, `join`, `restore` and `leave`: pure functions from `HostFacts` to steps.
 //
-// Owner thread: none.
+// Owner thread: none. All types are values, and the module does no I/O. `MartletHost` collects the facts, and
+// `MartletHostSteps` runs the steps.
 //
 // Invariants:
-// - A plan is refused before its first step, or not at all.
-// - After any prefix of a plan, the same command reaches the same end. `Unfinished` records what the files cannot show.
-// - The user's flags outlast an interruption (`HostFile.request`). Consents do not.
+// - A command is planned before its first step, so a refusal normally changes nothing. The exception is `Step.setUp`,
+//   which plans `setup` on the facts of that later moment, and can refuse after the host has changed.
+// - If a plan is interrupted after any step, a rerun of the command reaches the same result. The marker (`Unfinished`)
+//   records what the other files cannot show.
+// - The user's flags survive an interruption (`HostFile.request`). Consents such as `--afresh` do not.
 // - No step deletes data.
 // - k3s uses Martlet exactly while `HostFile.k3sTLS` exists. So an import writes that file last, and an export removes
 //   it only afterwards.
@@ -30,7 +33,7 @@ package struct HostPlan: Equatable, Sendable {
     package var change: ArraySlice<Step> { steps[changeStart..<commitStart] }
     /// The steps from the first irreversible one on. After a failure, the command can only go forward.
     package var commit: ArraySlice<Step> { steps[commitStart..<verifyStart] }
-    /// The steps that examine the outcome, report it, and remove the mark.
+    /// The steps that check the outcome, report it, and remove the marker.
     package var verify: ArraySlice<Step> { steps[verifyStart...] }
 
     private var changeStart: Int {
@@ -51,6 +54,7 @@ package struct HostPlan: Equatable, Sendable {
         }.compactMap { $0.text(on: layout) }
     }
 
+    /// Adds a line to the summary.
     mutating func tell(_ topic: String, _ text: String) { summary.append(Line(topic, text)) }
 }
 
@@ -72,7 +76,8 @@ package struct Line: Equatable, Sendable, CustomStringConvertible {
 /// The reason why there is no plan, with its remedy.
 package struct PlanRefusal: Error, Equatable, CustomStringConvertible {
     package let description: String
-    /// Set if a yes to a question may stand for `--afresh` or `--no-afresh`. The question names what is given up.
+    /// A question that the user can confirm instead of giving `--afresh` or `--no-afresh`. It names the data that is
+    /// moved aside.
     package var offer: Offer?
     /// The plan in words, if the user should see it before fixing the cause.
     package var summary: [Line] = []

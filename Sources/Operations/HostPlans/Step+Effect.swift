@@ -1,13 +1,13 @@
 extension Step {
     /// What a step does to the host. It decides to which of a plan's four lists the step belongs.
     enum Effect {
-        /// It finds an obstacle before anything depends on it, and leaves nothing that has to be undone.
+        /// The step finds an obstacle before anything depends on it, and leaves nothing that has to be undone.
         case probes
-        /// `Rollback` can undo it, because no k3s and no other member has seen its result.
+        /// The command can still be rolled back after the step. A few such steps have no undo, and their results stay.
         case reversible
-        /// k3s or another member may act on its result at once, or after a reboot.
+        /// k3s or another member may act on the step's result at once, or after a reboot.
         case irreversible
-        /// It examines, completes or reports the outcome of a host that serves.
+        /// The step checks, completes or reports the outcome on a host that is serving.
         case verifies
     }
 

@@ -7,44 +7,47 @@ package enum Step: Equatable, Sendable {
         case forceNewCluster
     }
 
+    /// Writes the marker, or removes it for nil.
     case mark(Unfinished?)
     case write(HostFile, String)
     case remove(HostFile)
     /// Turns the lines with these names into comments.
     case takeOver(names: [String], file: String)
     case enable(Unit)
-    /// Also stops the unit.
+    /// Disables the unit, and stops it.
     case disable(Unit)
     /// Disables the unit, and lets it run.
     case keepFromBoot(Unit)
     /// Stops and disables a k3s that must never start on its etcd again.
     case retireK3s
     case stop(Unit)
-    /// Returns at once.
+    /// Starts the unit without waiting for it.
     case start(Unit)
     /// Restarts the member, and returns when it serves.
     case startMember(OneTimeFlag?)
-    /// As `startMember`. The other members record the address as soon as this one tells it.
+    /// Like `startMember`, but the other members record the new address as soon as this one announces it.
     case startMemberAtNewAddress
     /// Restarts the member, and fails with the advice if it finds no majority soon. It then keeps running.
     case findMembers(advice: String)
     case startVolatileStore
     case moveAsideStore
-    /// Makes `HostPath.data` a link to this directory.
+    /// Makes `HostPath.data` a symlink to this directory.
     case placeStore(String)
-    /// Moves k3s' data, keys and tokens, except these files of the user's.
+    /// Moves k3s' data, keys and tokens aside, except the listed files of the user.
     case moveAsideK3s(keeping: [String])
-    /// k3s then takes its keys from the store. It exits if its own are newer, as after a restore to before a rotation.
+    /// Moves k3s' keys aside, so that it loads them from the store. k3s exits if its own keys are newer than the
+    /// store's, as after a restore to a moment before a rotation.
     case moveAsideK3sKeys(keeping: [String])
-    /// Names in k3s' directory `manifests`.
+    /// Moves these entries of k3s' directory `manifests` aside.
     case moveAsideManifests([String])
-    /// Writes a file for root alone, unless the path has one.
+    /// Writes a file that only root can read, unless the file exists.
     case install(path: String, [UInt8])
     case makeDirectory(String)
     /// Brings this server's record in the store up to date.
     case recordServer
     case importSQLite
-    /// Tells a new store that the backups of the data before it, and all at this location, are no sign of a lost disk.
+    /// Records in a new store that the earlier backup histories were abandoned on purpose, so that the doctor does not
+    /// suspect a lost disk. With settings, that includes all histories at their backup location.
     case giveUpHistories(alsoAt: Settings?)
     /// Moves SQLite aside, and puts a file in its place on which k3s does not start.
     case blockSQLite
@@ -56,19 +59,19 @@ package enum Step: Equatable, Sendable {
     /// Keeps k3s from creating an empty etcd.
     case blockEtcd
     case unblockEtcd
-    /// Makes the store's data those of k3s' etcd, with this one member.
+    /// Exports the store's data to k3s' etcd, which gets this one member.
     case exportEtcd(name: String, peerURL: String)
     case saveEtcd(through: [String])
-    /// Moves the leadership away first.
+    /// Removes a member from k3s' etcd. If it is the leader, it transfers the leadership first.
     case removeFromEtcd(UInt64, through: [String])
     /// Removes the finalizers of the controllers of k3s' etcd.
     case releaseFinalizers
     /// As `prepareDirectory`, but leaves no new directory.
     case tryDirectory(String)
-    /// Fails if a member or another restore answers at one of these peer URLs, and lets other restores see this one.
+    /// Fails if a member or another restore responds at one of these peer URLs, and lets other restores see this one.
     case claimRestore(against: [String])
     case restore(RestoreOrder)
-    /// Makes the directory, and writes a file there as the service's user.
+    /// Creates the backup directory, and writes a test file there as the service's user.
     case prepareDirectory(String, mayFail: Bool = false)
     /// Writes a small file to the bucket that the settings name, and removes it.
     case checkBucket(Settings, mayFail: Bool)
@@ -83,13 +86,13 @@ package enum Step: Equatable, Sendable {
     case trialRestore(Settings)
     case invite(replacing: UInt64?, seconds: Int64)
     case inviteStoreOnly(replacing: UInt64?, seconds: Int64)
-    /// Asks the members whether they would take this host, and can dial it.
+    /// Asks the members whether they would accept this host, and can connect to it.
     case tryJoin(token: String, name: String, peerURL: String)
     /// Waits until the member votes and has the CA's key.
     case awaitVote
     case fetchSecrets(Invitation)
     case removeMember(UInt64, through: [String])
-    /// Removes another member.
+    /// Removes the store-only member, which runs on another machine.
     case removeStoreOnly(UInt64, through: [String])
     /// Inspects the host again, and runs the plan of `setup`. `expected` has its steps, if they can be foreseen.
     case setUp(SetupRequest, expected: [Step])

@@ -15,6 +15,7 @@ extension HostFacts {
         guard installed.contains(.martlet) else {
             throw PlanRefusal("systemd has no unit martlet.service: install the package, or the tarball's units")
         }
+
         let all = serviceContradictions + (asStoreOnly ?? isStoreOnly ? [] : k3sContradictions)
         guard let first = all.first else { return }
         throw PlanRefusal(
@@ -39,12 +40,13 @@ extension HostFacts {
         guard
             let other = others.first(where: { !isChosen || k3s.overrides($0, .k3sSQLite) && $0.name.hasPrefix("data") })
         else { return }
+
         let choice = isChosen ? "" : ", or choose with --to sqlite or --to etcd"
         throw PlanRefusal(
             "\(other.origin) sets \(other.name), which would prevent k3s from using SQLite: remove it first\(choice)")
     }
 
-    /// Throws if the store's directory is a link that leads nowhere.
+    /// Throws if the data directory is a dangling symlink.
     func checkStoreDisk() throws(PlanRefusal) {
         guard disks.isStoreTargetMissing, let target = disks.storeTarget else { return }
         throw PlanRefusal(
@@ -52,9 +54,11 @@ extension HostFacts {
                 + "`rm \(HostPath.data)`, and then `martletctl restore`, or `martletctl join` with a new join code")
     }
 
-    /// A flag overrides the variables that the commands set, and they do not see its value.
+    /// Returns whether an argument of the service conflicts with the commands. A flag overrides the variables that the
+    /// commands set, and the commands do not read its value.
     private static func isInTheWay(_ argument: String) -> Bool {
         guard argument.hasPrefix("-") else { return false }
+
         let flag = argument.drop { $0 == "-" }.prefix { $0 != "=" }
         let name = "ETCD_" + flag.uppercased().split(separator: "-").joined(separator: "_")
         let own = [Settings.name, "ETCD_DATA_DIR", "ETCD_DEFAULT_DATA_DIR"]
@@ -67,6 +71,7 @@ extension HostFacts {
         var found = extraArguments.filter(Self.isInTheWay).map {
             "the unit martlet.service has the argument \($0.prefix { $0 != "=" }). \(byHand)"
         }
+
         for (file, settings) in [("the unit martlet.service", unitSettings)] + handMade.map({ ($0.file, $0.settings) })
         {
             for name in Self.foreignSettings where settings[name] != nil {
@@ -78,6 +83,7 @@ extension HostFacts {
                         + "remove the setting")
             }
         }
+
         for (file, settings) in handMade {
             for name in Settings.urls {
                 let urls = (settings[name] ?? "").split(separator: ",")
@@ -98,17 +104,20 @@ extension HostFacts {
         if let unit = k3s.renamedUnit, k3s.token != nil, !installed.contains(.k3s) {
             return ["k3s runs as \(unit), and this command knows only k3s.service: see \(HostPath.manual)"]
         }
-        // Beside a datastore's endpoint, k3s ignores `cluster-init` and `server`.
+
+        // k3s ignores `cluster-init` and `server` if it has a datastore endpoint, so those two may stay.
         let names = ["datastore-endpoint", "datastore-cafile", "datastore-certfile", "datastore-keyfile"]
         return names.compactMap(k3s.handMade).compactMap { setting in
             let start = "\(setting.origin) sets \(setting.name)"
             let isEndpoint = setting.name == names[0]
-            // Until k3s has the commands' file, an endpoint that this file would override says where its data is.
+            // Until `HostFile.k3sTLS` exists, the user's endpoint says where k3s' data is. Overriding it would hide
+            // that data.
             let namesData = isEndpoint && setting.isOn && files[.k3sTLS] == nil
             guard namesData || k3s.overrides(setting, .k3sTLS) else { return nil }
             guard isEndpoint, setting.isOn else {
                 return "\(start), which would prevent k3s from using this store: remove it"
             }
+
             let isMartlet =
                 setting.value == HostPath.socket
                 || store != nil && isOwn(setting.value) && setting.value.hasSuffix(":2379")
@@ -117,6 +126,7 @@ extension HostFacts {
                 let doubt = isMartlet ? "" : ". If that datastore has the cluster, first see \(move)"
                 return "\(start), which overrides \(layout.path(.k3sTLS)): remove it\(doubt)"
             }
+
             return isMartlet
                 ? "\(start): move that line to \(layout.path(.k3sCluster)), which this command takes over"
                 : "\(start): to move that datastore, see \(move)"

@@ -1,11 +1,12 @@
 /// The checks that several plans share.
 extension HostFacts {
-    /// Throws if the service cannot keep backups there.
+    /// Throws if the service cannot keep backups at the location.
     func checkLocation(_ location: String) throws(PlanRefusal) {
         if location.hasPrefix("s3://") { return try checkCurlLibrary() }
         guard location.hasPrefix("/"), !location.contains(where: \.isNewline) else {
             throw PlanRefusal("the backup location must be a directory or s3://BUCKET/PREFIX")
         }
+
         let parts = location.split(separator: "/")
         let hidden = ["usr", "boot", "efi", "etc", "home", "root", "tmp", "var/tmp", "run", "dev", "var/lib/martlet"]
         if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
@@ -14,6 +15,7 @@ extension HostFacts {
         if parts.starts(with: k3s.dataDirectory.split(separator: "/")) {
             throw PlanRefusal("k3s' uninstaller erases \(k3s.dataDirectory): choose a directory outside of it")
         }
+
         if let problem = directories[location]?.problem { throw PlanRefusal(problem) }
     }
 

@@ -21,6 +21,7 @@ extension HostPlan {
             throw PlanRefusal("this host is not set up, or its setup did not finish: run `\(command)` first")
         }
         try host.checkNoCopy()
+
         var lost: [StoreFacts.Member] = []
         for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
             if let old = try predecessor(String(name), in: store, on: host) { lost.append(old) }
@@ -32,6 +33,7 @@ extension HostPlan {
             }
             return try inviteStoreOnly(to: store, seconds: seconds, on: host)
         }
+
         var after = host
         var forcing: [Step] = []
         if !store.hasQuorum, !store.others.isEmpty {
@@ -55,6 +57,7 @@ extension HostPlan {
         } else if lost.count > 1 {
             throw PlanRefusal("the cluster has its majority: replace one member at a time")
         }
+
         var request = SetupRequest()
         request.isGrowing = true
         request.address = address
@@ -62,6 +65,7 @@ extension HostPlan {
         var plan = try setupWithoutSaving(request, on: after)
         // A host that is ready for others needs no check of its k3s.
         if !plan.steps.contains(where: { $0 == .mark(.changing) }) { plan.steps = [] }
+
         if !forcing.isEmpty {
             let names = store.others.map(\.title).joined(separator: " and ")
             plan.tell("store", "has no majority, and gets no response from \(names): continue as the only member")
@@ -76,12 +80,14 @@ extension HostPlan {
             plan.tell("store", "\(old.title) responds. It is removed, and stops, when its replacement has joined")
             plan.question = "Replace \(old.title) anyway?"
         }
+
         if forcing.isEmpty, lost.isEmpty, store.otherServers.count == 1,
             let third = store.others.first(where: \.isStoreOnly)
         {
             plan.tell(
                 "store", "three servers need no store-only member. Afterwards: martletctl member remove \(third.title)")
         }
+
         let invitation = Step.invite(replacing: forcing.isEmpty ? lost.first?.id : nil, seconds: seconds)
         plan.steps = forcing + plan.steps.filter { $0 != .mark(nil) } + [invitation]
         if state.progress != .idle || plan.steps.count > 1 { plan.steps.append(.mark(nil)) }
@@ -89,15 +95,17 @@ extension HostPlan {
         return plan
     }
 
-    /// Nil if an interrupted `invite` has removed the member already.
+    /// Returns the member with this name or ID, or nil if an interrupted `invite` has removed it already.
     private static func predecessor(
         _ name: String, in store: StoreFacts, on host: HostFacts
     ) throws(PlanRefusal) -> StoreFacts.Member? {
         if let old = store.others.first(where: { $0.title == name || $0.id == UInt64(name, radix: 16) }) { return old }
         if store.own?.name == name { throw PlanRefusal("\(name) is this host: run the command on a member that stays") }
+
         // After a power cut, the store's file may not have the name of a new member yet.
         if !store.hasQuorum, store.others.count == 1, store.others[0].name.isEmpty { return store.others[0] }
         if store.others.isEmpty, host.state.progress == .changing { return nil }
+
         let others = store.others.isEmpty ? "none" : store.others.map(\.title).joined(separator: ", ")
         throw PlanRefusal("no member is named \(name); the others are: \(others). To add a host, leave out --replace")
     }

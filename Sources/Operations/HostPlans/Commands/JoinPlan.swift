@@ -1,13 +1,15 @@
 /// The plan of `join`.
 extension HostPlan {
-    /// - Parameter request: Only its name, its address and `keepsK3sSettings` count.
+    /// - Parameter request: Only its name, its address and `keepsK3sSettings` are used.
     package static func join(
         _ invitation: Invitation, _ request: SetupRequest, on host: HostFacts
     ) throws(PlanRefusal) -> HostPlan {
         if invitation.isStoreOnly { return try joinStoreOnly(invitation, request, on: host) }
+
         try host.checkHandMadeSettings(asStoreOnly: false)
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
+
         var request = request
         // A join with a new code keeps the flags of the first one.
         if let earlier = PendingJoin(on: host) { request = request.completed(by: earlier.request) }
@@ -15,6 +17,8 @@ extension HostPlan {
             request.address = request.address ?? SetupRequest(savedOn: host).address
         }
         request.clusterUID = invitation.cluster?.uid
+
+        // If this code has already made the host a member, only the steps of `setup` remain.
         switch host.state.progress {
         case .joined(invitation.id): return try setup(request, on: host)
         case let progress where progress.leavesDataAlone && host.record?.invitation == invitation.id:
@@ -38,6 +42,7 @@ extension HostPlan {
             }
         }
         var member = try MemberSettings(request, isShared: true, on: host)
+
         let transfer = invitation.server.map { ServerTransfer(record: $0, host: host, takesManifests: false) }
         if !isResumed {
             if !request.keepsK3sSettings {
@@ -47,6 +52,7 @@ extension HostPlan {
             try check(invitation, for: member, on: host)
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
         }
+
         member.forgetBackups()
         member.claim(invitation.settings)
         if let directory = invitation.settings[Settings.location] {
@@ -60,6 +66,7 @@ extension HostPlan {
         } else {
             try host.checkCurlLibrary()
         }
+
         plan.tell(
             "store", "join \(invitation.names.joined(separator: ", ")) as \(member.name) at \(member.address ?? "")")
         if let cluster = invitation.cluster, cluster.uid != nil {
@@ -68,34 +75,42 @@ extension HostPlan {
         transfer?.describe(in: &plan)
         plan.summary += invitation.electionPlan(on: host).summary
         if let metrics = member.metrics { plan.summary.append(metrics.summary) }
+
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
-            // While the mark names another command, a repetition moves the old data aside.
+            // The marker gets the invitation's ID only after the old data is moved aside, so that an earlier rerun
+            // moves it.
             plan.steps += [.mark(.joining(invitation: ""))] + (host.isK3sAttached ? host.stopping([.k3s]) : [])
             plan.steps += host.disabling([.volatileStore, .martlet]) + [.moveAsideStore]
             if host.store != nil { plan.tell("store", "move \(host.titleOfStore) aside") }
             let placing = member.placeNewStore(in: &plan)
             plan.steps += placing + [.mark(.joining(invitation: invitation.id))]
         }
+
         if host.hasK3sOwnData { plan.tell("k3s", "stop it, and move \(host.titleOfK3sData) aside. Its pods will stop") }
         if host.hasK3sOwnData || host.running.contains(.k3s) || host.store != nil && !isResumed {
             plan.question = host.running.contains(.k3s) ? "Stop k3s and continue?" : "Continue?"
         }
-        // A k3s of the old data must not come back at a boot before it has the new token.
-        // An embedded etcd also has the member's ports.
+
+        // A reboot must not start a k3s that used the old store before it has the new token. An embedded etcd must stop
+        // too, because it holds the member's ports.
         if host.isK3sAttached || host.k3s.etcd != nil { plan.steps += host.disabling([.k3s]) }
+
         // A member that votes and does not start at boot would take the majority from a cluster of two.
         plan.steps += member.steps + [.enable(.martlet), .startMember(.join(token: invitation.token))]
         plan.steps.append(.awaitVote)
         plan.steps += [.fetchSecrets(invitation), .mark(.joined(invitation: invitation.id))]
         plan.steps.append(.delete(key: invitation.storeKey))
+
         // `HostFile.invitation` has the flags of this command, and those of an earlier one must not outlast it.
         plan.save(SetupRequest(), on: host)
+
         let secrets = invitation.expectedSecrets(on: host)
         try plan.goOnAsSetup(request, with: invitation.expectedStore, secrets: secrets, on: host)
         return plan
     }
 
+    /// Throws if this host cannot join with this code.
     static func check(_ invitation: Invitation, for member: MemberSettings, on host: HostFacts)
         throws(PlanRefusal)
     {
@@ -108,6 +123,7 @@ extension HostPlan {
             let others = store.others.map(\.title).joined(separator: ", ")
             throw PlanRefusal("this host is in a cluster with \(others): run `martletctl leave` first")
         }
+
         if host.now > invitation.expiry {
             throw PlanRefusal("the join code has expired, or this host's clock is ahead: run `martletctl invite` again")
         }
@@ -119,6 +135,7 @@ extension HostPlan {
                 "the cluster has a member named \(member.name). Give this one another --name, or use the join code "
                     + "from `martletctl invite --replace \(member.name)`")
         }
+
         guard invitation.peerURLs.contains(where: host.responding.contains) else {
             let urls = invitation.peerURLs.joined(separator: ", ")
             throw PlanRefusal("no member responds at \(urls): open the ports 2379 and 2380 between the hosts")
@@ -127,7 +144,7 @@ extension HostPlan {
     }
 }
 
-/// What a code lets a host expect of its cluster.
+/// The facts about the cluster that a joining host can predict from the code.
 extension Invitation {
     fileprivate var expectedStore: StoreFacts {
         var store = StoreFacts()
@@ -144,6 +161,7 @@ extension Invitation {
         let recipient = Settings.recipients(in: settings[Settings.recipients]).first ?? host.freshKey.recipient
         file.keys = [RecoveryFile.Key(secret: host.freshKey.secret, recipient: recipient)]
         file.settings = Settings([Settings.location: "s3://", Settings.recipients: recipient]).overridden(by: settings)
+
         let own = host.k3s.token.flatMap { Self.hint(of: $0) == tokenHint ? $0 : nil }
         file.k3sToken = host.k3s.handMadeSecret ?? own ?? host.freshToken
         (file.server, file.elections) = (server, elections)

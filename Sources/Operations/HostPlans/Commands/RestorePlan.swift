@@ -7,7 +7,7 @@ package struct RestoreRequest: Sendable {
     package var chain: String?
     package var key: RecoveryFile?
     package var address: String?
-    /// True to go on although something listens at another member's address.
+    /// True to continue even if a process listens at another member's address.
     package var ignoresMembers = false
     /// See `SetupRequest`.
     package var keepsK3sSettings = false
@@ -23,6 +23,7 @@ package struct RestoreRequest: Sendable {
             ("--to-revision", choice.toRevision.map { "\($0)" }), ("--history", choice.history),
             ("--chain", choice.chain), ("--address", address),
         ]
+
         var words = ["martletctl", "restore", choice.location]
         words += options.flatMap { option in option.value.map { [option.flag, $0] } ?? [] }
         words += (ignoresMembers ? ["--ignore-members"] : []) + (endsHistory ? ["--end-history"] : [])
@@ -57,9 +58,10 @@ package struct RestoreOrder: Equatable, Sendable {
 }
 
 extension HostPlan {
-    /// A location that has been silent for longer is no longer written to.
+    /// A location whose newest backup is older than this is assumed to receive no more backups.
     private static let staleSeconds: Int64 = 120
 
+    /// Returns the plan of `restore`, which replaces the store's data and then continues with the steps of `setup`.
     package static func restore(
         _ request: RestoreRequest, from backup: BackupFacts, on host: HostFacts
     ) throws(PlanRefusal) -> HostPlan {
@@ -67,6 +69,7 @@ extension HostPlan {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
+
         let listed = backup.members + (host.store?.others ?? [])
         let others = host.otherMembers(besides: backup)
         var rest = SetupRequest()
@@ -83,12 +86,15 @@ extension HostPlan {
         inheritance.hadOtherMembers = rest.isGrowing
         try host.checkHandMadeToken(against: inheritance.k3sToken)
         try host.checkPorts()
+
+        // Only a server that is new to this cluster gets k3s' settings from the backup.
         let transfer = backup.server.map { ServerTransfer(record: $0, host: host, takesManifests: true) }
         let isNewServer = host.isNewServer(of: backup)
         if isNewServer, !request.keepsK3sSettings { try transfer?.check() }
         inheritance.server = isNewServer ? backup.server : nil
         inheritance.elections = inheritance.server?.elections
 
+        // Describe the restore to the user.
         var plan = HostPlan(summary: backup.summary)
         if backup.cluster.uid != nil { plan.tell("data", "k3s gets \(backup.cluster.title(now: host.now))") }
         let placing = host.store == nil ? member.placeNewStore(in: &plan) : []
@@ -100,6 +106,7 @@ extension HostPlan {
         }
         try plan.describe(others, request, on: host)
         plan.question = host.running.contains(.k3s) ? "Stop k3s and restore?" : "Restore?"
+
         let order = RestoreOrder(
             choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
             ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
@@ -113,6 +120,7 @@ extension HostPlan {
             plan.steps = [.mark(.changing)]
         case .idle, .untried, .changing, .adopting, .restoring, .leavingEtcd, .leaving, .returnedToEtcd: break
         }
+
         for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))
@@ -127,12 +135,14 @@ extension HostPlan {
         plan.steps += placing
         plan.steps += [.restore(order), .mark(.restored)]
         plan.save(rest, on: host)
+
         var restored = StoreFacts()
         restored.cluster = backup.cluster
         var after = host
         // Trouble with the next backups must not keep a restored cluster down.
         for path in after.directories.keys { after.directories[path]?.problem = nil }
         try plan.goOnAsSetup(rest, with: restored, secrets: inheritance, on: after)
+
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         if let third = others.first(where: \.isStoreOnly) {
             let command: String = "martletctl invite --store-only"
@@ -148,18 +158,21 @@ extension HostPlan {
     {
         let running = others.filter { host.responding.contains($0.peerURL) }.map(\.title).distinct
         let silent = others.map(\.title).distinct.filter { !running.contains($0) }.joined(separator: " and ")
-        // Only this member's old key proves the restore to the others.
+
+        // The other members stop only if this member can prove the restore to them with its old key.
         let stopsThem = !request.ignoresMembers && host.store?.isEnrolled == true && host.hasOwnSettings
         if !silent.isEmpty {
             let end = stopsThem ? "they reach this host, and then stop" : "you stop them"
             tell("silent", "\(silent). If they run or are started, they serve their old data until \(end)")
         }
+
         guard !running.isEmpty else { return }
         let names = running.joined(separator: " and ")
         guard !request.ignoresMembers else {
             return tell(
                 "warning", "the process that responds at \(names) is not stopped, and may continue as a second cluster")
         }
+
         let members = others.filter { running.contains($0.title) }
         let stops: [String] = members.map(\.commandToStop).distinct.map { command in
             let names: [String] = members.filter { $0.commandToStop == command }.map(\.title).distinct
@@ -189,6 +202,7 @@ extension HostPlan {
             for file in transfer.missing { tell("file", "\(file.path(on: host.layout)) was removed since") }
             if !transfer.differing.isEmpty { tell("file", "put the files of that moment into \(transfer.directory)") }
         }
+
         guard !transfer.changedManifests.isEmpty else { return }
         tell(
             "warning",
@@ -197,22 +211,24 @@ extension HostPlan {
                 + transfer.changedManifests.joined(separator: ", "))
     }
 
-    /// What Kubernetes does not fix by itself.
+    /// Returns the commands for the problems with Nodes that Kubernetes does not fix by itself.
     private static func adviceOnNodes(of backup: BackupFacts, isNewServer: Bool, on host: HostFacts) -> [String] {
         var lines = backup.serverNodes.filter { $0 != host.nodeName && (isNewServer || backup.members.count > 1) }.map {
             "If the machine \($0) is gone, its pods move only after: k3s kubectl delete node \($0)"
         }
+
         if isNewServer, backup.serverNodes.contains(host.nodeName) {
             lines.append(
                 "If this is not the same machine as the old \(host.nodeName), it has a different node password: k3s "
                     + "kubectl --namespace kube-system delete secret \(host.nodeName).node-password.k3s")
         }
+
         guard !backup.agentNodes.isEmpty else { return lines }
         let address = isNewServer ? ". If this server has a new address, first change their K3S_URL" : ""
         return lines + ["On \(backup.agentNodes.joined(separator: ", ")): systemctl restart k3s-agent" + address]
     }
 
-    /// The secrets and settings of the restored host. Those that it has already go first.
+    /// Returns the secrets and settings of the restored host. The host's own settings override the recovery file's.
     private static func inheritance(
         _ request: RestoreRequest, _ backup: BackupFacts, on host: HostFacts
     ) -> RecoveryFile {
@@ -221,23 +237,29 @@ extension HostPlan {
         let own = host.settings[Settings.recipients]
         let hasOwnKey = host.recoveryFile(.identity) != nil
         file.earlierK3sTokens = file.k3sTokens
+
         // The recovery file may be older than the server's settings.
         if backup.server != nil { file.k3sSettings = [:] }
         if backup.secrets == .inData { file.k3sSettings[SharedSettings.encryption] = "true" }
         file.attachments.merge(host.attachments) { $1 }
+
+        // The token that decrypts the backup is preferred. A new token is only possible if the backup has no k3s data.
         let tokens = [
             backup.hasK3sData ? backup.k3sToken : host.k3s.handMadeSecret ?? backup.k3sToken, file.k3sToken,
             host.hasK3sOwnData ? nil : host.k3s.token, host.record?.k3sToken,
         ]
         file.k3sToken = tokens.compactMap { $0 }.first { !$0.isEmpty } ?? (backup.hasK3sData ? "" : host.freshToken)
+
         file.settings = file.settings.overridden(by: host.settings.shared)
         let recipients = [given, hasOwnKey || given != nil ? own : nil].compactMap { $0 }
         file.settings[Settings.recipients] =
             recipients.flatMap { $0.split(separator: ",") }.distinct.joined(separator: ",")
+
         if let record = host.record {
             file.notifyURL = record.notifyURL.isEmpty ? file.notifyURL : record.notifyURL
             file.heartbeatURL = record.heartbeatURL.isEmpty ? file.heartbeatURL : record.heartbeatURL
         }
+
         // The backups may be a copy, at a location that the service cannot write to.
         let locations = [host.settings[Settings.location], backup.location].compactMap { $0 }
         let usable = locations.first { $0 != HostPath.localBackups && (try? host.checkLocation($0)) != nil }
@@ -265,6 +287,7 @@ extension HostPlan {
                 "",
                 "Pods that are not in the backup will stop. Leases that were in memory are dropped, and created again.")
         }
+
         var isDoubtful = backup.hasSeveralHistories
         let isNewest = backup.revision >= backup.newestRevision
         let isSilent = host.now - backup.newestSeconds > Self.staleSeconds
@@ -277,6 +300,7 @@ extension HostPlan {
                     + "the leader. Compare `martletctl backup list` on the other hosts")
             isDoubtful = true
         }
+
         let lacksToken = backup.hasK3sData && backup.k3sToken == nil || backup.secrets.isMissing
         needsPerson = (isDoubtful || lacksToken) && request.history == nil && request.chain == nil
         if needsPerson { tell("", "To restore this backup without a prompt, give --yes --history \(backup.history).") }

@@ -24,6 +24,7 @@ extension HostPlan {
             throw PlanRefusal(
                 "\(servers.count + 1) servers need no further vote: it would not let the cluster survive more failures")
         }
+
         for server in servers {
             guard let release = server.release, store.hasQuorum else {
                 throw PlanRefusal("\(server.title) does not respond. Start it: all servers must run for this command")
@@ -33,6 +34,7 @@ extension HostPlan {
                     "\(server.title) runs Martlet \(release), and a store-only member needs 0.7.0: upgrade it")
             }
         }
+
         var plan = HostPlan()
         plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and writes no backups")
         let old: StoreFacts.Member? = store.others.first(where: \.isStoreOnly)
@@ -48,9 +50,11 @@ extension HostPlan {
         guard let store = host.store, !store.isCopy, store.own?.isLearner == false, store.hasQuorum,
             let third = store.others.first(where: \.isStoreOnly), store.otherServers.count(where: { !$0.isLearner }) < 2
         else { return nil }
+
         var after: HostFacts = host
         after.store?.others = store.otherServers
         var plan: HostPlan = try leave(to: choice, on: after)
+
         let endpoints: [String] = ([store.own].compactMap { $0 } + store.otherServers).compactMap {
             MemberURL.client(ofPeer: $0.peerURL)
         }
@@ -72,6 +76,7 @@ extension HostPlan {
         if state.progress.leavesDataAlone, host.record?.invitation == invitation.id {
             return try setup(request, on: host)
         }
+
         guard !host.isK3sAttached, !state.isSetUp || host.isStoreOnly else {
             throw PlanRefusal(
                 "this host is set up as a server, and a store-only member needs a machine of its own. Use another "
@@ -79,13 +84,16 @@ extension HostPlan {
         }
         try host.checkHandMadeSettings(asStoreOnly: true)
         try host.checkStoreDisk()
+
         let request: SetupRequest = PendingJoin(on: host).map { request.completed(by: $0.request) } ?? request
         var member = try MemberSettings(request, isShared: true, isStoreOnly: true, on: host)
         member.forgetBackups()
+
         var plan = HostPlan()
         let identity: String = "as \(member.name) at \(member.address ?? "")"
         plan.tell("store", "join \(invitation.names.joined(separator: ", ")) \(identity), as a store-only member")
         plan.summary += priceOfStoreOnly
+
         let isResumed: Bool = state.progress == .joining(invitation: invitation.id)
         if !isResumed {
             // The member that this code replaces may still run here.
@@ -94,6 +102,7 @@ extension HostPlan {
             try check(invitation, for: member, on: successor)
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
         }
+
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
             if host.store != nil {
@@ -103,6 +112,7 @@ extension HostPlan {
             plan.steps += [.mark(.joining(invitation: ""))] + host.disabling([.martlet]) + [.moveAsideStore]
             plan.steps.append(.mark(.joining(invitation: invitation.id)))
         }
+
         var record: HostRecord = host.recordOfStoreOnly(request)
         record.invitation = invitation.id
         plan.steps += host.writing(.record, record.text) + member.steps
@@ -131,11 +141,14 @@ extension HostPlan {
                 "this store-only member was removed, or has lost its data. Run `martletctl invite --store-only` on a "
                     + "server, and its join command here")
         }
+
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try HostGoal.checkURLs(of: request)
+
         let all: SetupRequest = request.completed(by: SetupRequest(savedOn: host))
         let member = try MemberSettings(all, isShared: true, isStoreOnly: true, on: host)
+
         var plan = HostPlan()
         var changes: [Step] = host.writing(.record, host.recordOfStoreOnly(all).text) + member.steps
         changes += host.enabling(.martlet)
@@ -145,6 +158,7 @@ extension HostPlan {
                 member.peerURL == host.settings[Settings.peerURL] ? .startMember(nil) : .startMemberAtNewAddress)
         }
         changes += host.startingDoctor + host.removing([.invitation])
+
         plan.steps = request.testMessage + (changes.isEmpty ? [] : [.mark(.changing)] + changes)
         plan.steps += outcomeOfStoreOnly + [.mark(nil)]
         return plan
@@ -159,6 +173,7 @@ extension HostPlan {
         var plan = HostPlan()
         let servers: [StoreFacts.Member] = host.store?.others.filter { !$0.isLearner } ?? []
         let up: [StoreFacts.Member] = servers.filter { host.responding.contains($0.peerURL) }
+
         if host.state.progress != .left, let store = host.store, let own = store.own, !store.isCopy {
             plan.question = "Continue?"
             if store.hasQuorum {
@@ -166,6 +181,7 @@ extension HostPlan {
                     let silent: String = servers.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
                     throw PlanRefusal("the servers would have no majority without this member. First start \(silent)")
                 }
+
                 plan.tell(
                     "store", "leave \(servers.map(\.title).joined(separator: ", ")), and move this host's data aside")
                 if servers.count == 2 { plan.tell("", "Two servers without a third vote stop when either fails.") }
@@ -177,6 +193,7 @@ extension HostPlan {
                     "", "If a cluster still lists it, run this on a server: martletctl member remove \(own.title)")
             }
         }
+
         plan.steps += [.mark(.left)] + host.disabling([.doctorTimer, .martlet]) + [.moveAsideStore]
         plan.steps += host.removing([.dropIn, .settings, .invitation, .record])
         plan.steps += [.report(Line("store", "stopped and disabled")), .mark(nil)]
@@ -186,7 +203,7 @@ extension HostPlan {
 }
 
 extension HostFacts {
-    /// `restore` asks this before it looks for backups, of which such a host has none.
+    /// Throws on a store-only host. `restore` calls this before it looks for backups, because such a host has none.
     package func checkNotStoreOnly() throws(PlanRefusal) {
         guard isStoreOnly else { return }
         throw PlanRefusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")

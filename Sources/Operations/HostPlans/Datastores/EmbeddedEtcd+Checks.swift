@@ -6,9 +6,10 @@ extension HostFacts {
     private static let importFactor: UInt64 = 3
     private static let logBytes: UInt64 = 64 << 20
 
-    /// Throws unless the store can take the data of k3s' etcd now. With several members, the refusal has the commands.
+    /// Throws unless the store can import k3s' etcd now. If etcd has several members, the refusal lists the commands
+    /// that move all servers.
     ///
-    /// - Parameter probes: The steps that try the request, before the first server leaves.
+    /// - Parameter probes: The steps that test the request's flags. They must pass before the first server leaves.
     func checkImportOfEtcd(_ request: SetupRequest, probes: [Step]) throws(PlanRefusal) {
         guard let etcd = k3s.etcd else { return }
         if etcd.isRemoved {
@@ -19,12 +20,17 @@ extension HostFacts {
                 "this disk is a copy of another server of k3s' etcd: `martletctl leave` moves only the "
                     + "copy's data aside")
         }
-        // An interrupted import may keep k3s restarting. The step itself refuses several members.
+
+        // After an interrupted import, k3s may be in a restart loop, so that etcd cannot be read. The import step
+        // checks again that etcd has only one member.
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
+
         let needed = Self.importFactor * etcd.sizeBytes + Self.logBytes
         let room = Self.lackOfSpace(etcd.freeBytesForStore, needed, on: disks.directoryBesideK3s ?? HostPath.data)
         try Self.check(obstacles(in: etcd) + room)
+
         guard !etcd.others.isEmpty else { return }
+
         let names = etcd.others.map(\.nodeName).sorted()
         var commands = names.reversed().map { "\($0)# martletctl leave" }
         commands.append("\(nodeName)# \(request.command)")
@@ -34,6 +40,7 @@ extension HostFacts {
                 "The other servers reach this one at \(proven). First make sure that they reach \(address) too, or "
                     + "leave out --address")
         }
+
         var refusal = PlanRefusal(
             "k3s' etcd has \(names.count + 1) members, and nothing was changed. It is ready for the move. "
                 + "Install Martlet on every server, and run these commands without a break:"
@@ -47,8 +54,9 @@ extension HostFacts {
         if case .leavingEtcd = state.progress { throw Self.refusalOfInterruptedLeave }
         guard let etcd = k3s.etcd else { return }
         if let obstacle = etcd.obstacleOfMount { throw PlanRefusal(obstacle) }
-        // Files that cannot be read are only set aside.
+        // If k3s is stopped, unreadable files of etcd are no obstacle, because they are only moved aside.
         if running.contains(.k3s) { try checkEtcdIsKnown(etcd) }
+
         guard !etcd.others.isEmpty else { return }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
         throw PlanRefusal(
@@ -61,12 +69,13 @@ extension HostFacts {
     func checkEtcdIsKnown(_ etcd: EtcdFacts) throws(PlanRefusal) {
         guard let problem = etcd.problem else { return }
         let remedy = running.contains(.k3s) ? "Wait until k3s has started, or stop it" : "Start k3s"
+
         throw PlanRefusal(
             "k3s' etcd cannot be read: \(problem). \(remedy), and repeat the command. If k3s does not start because "
                 + "etcd's files are damaged, see \(HostPath.etcdTrouble)")
     }
 
-    /// What could stop the move halfway.
+    /// Returns the problems that could stop the move halfway, each with its remedy.
     func obstacles(in etcd: EtcdFacts) -> [String] {
         if etcd.whereabouts == .unknown {
             return [
@@ -75,20 +84,25 @@ extension HostFacts {
                     + "delete node \(nodeName)"
             ]
         }
+
         if !etcd.others.isEmpty, !etcd.hasQuorum { return [wayToMajority(without: etcd.others)] }
+
         var found = etcd.others.filter { $0.isLearner || etcd.silent.contains($0.id) }.map {
             "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not respond in etcd"). Wait for its "
                 + "k3s, or remove it: k3s kubectl delete node \($0.nodeName)"
         }
-        // The members will have etcd's addresses and ports.
+
+        // Martlet's members will use etcd's addresses and ports, so those must be reachable.
         found += etcd.others.filter { etcd.unreached.contains($0.id) && !etcd.silent.contains($0.id) }.map {
             "this host cannot connect to \($0.nodeName) at \($0.peerURL). Open the ports 2379 and 2380 in both "
                 + "directions"
         }
+
         // A full etcd can still be read and lose members, and the store has a quota of its own.
         found += etcd.alarms.filter { $0 != EtcdFacts.fullAlarm }.map {
             "etcd has the alarm \($0). Fix its cause and restart k3s, or see \(HostPath.etcdTrouble)"
         }
+
         found += [etcd.obstacleOfMount].compactMap { $0 }
         return found
             + etcd.partialServers.map {

@@ -3,7 +3,8 @@
 
 /// The move from k3s' embedded etcd to the store.
 extension SetupPlanner {
-    /// From here on, the store knows the way back, and the mark need not.
+    /// The steps that record in the store that its data came from etcd, so that `leave` exports it there. Until then,
+    /// only the marker says so.
     static let notingImportOfEtcd: [Step] = [
         .put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.bootstrapping),
     ]
@@ -18,16 +19,18 @@ extension SetupPlanner {
         if host.k3s.etcd?.alarms.contains(EtcdFacts.fullAlarm) == true {
             plan.tell("etcd", "is full. The store accepts writes again if the data fits into its own quota")
         }
+
         var steps: [Step] = [.mark(.importingEtcd(isShared: goal.member.address != nil))]
         steps += stoppingK3s + goal.recoverySteps + host.disabling([.volatileStore, .martlet])
         steps += clearingStore() + [.importEtcd, succession]
-        // Without Martlet's settings and without that directory, k3s would create an empty cluster.
+        // k3s gets Martlet's settings before etcd's directory is moved. With neither, it would create an empty cluster.
         steps += connectingK3s + [.moveAsideEtcd]
         steps += configuringMember + [.enable(.martlet), .startMember(.clusterInit)] + Self.notingImportOfEtcd
         return steps + startingServices(enabling: [.enable(.volatileStore)]) + startingK3s
     }
 
-    /// A block that is moved aside with k3s' directory has to be placed again.
+    /// The step that keeps k3s from creating an etcd. If the block is moved aside with k3s' directory, it is placed
+    /// again.
     var blockingEtcd: [Step] {
         if host.k3s.isEtcdBlocked, k3sDirectory == .kept { return [] }
         return isFromEtcd || host.k3s.bootstrapsEtcd ? [.blockEtcd] : []
@@ -43,6 +46,7 @@ extension HostPlan {
         var plan = HostPlan()
         if let etcd = host.k3s.etcd {
             if !etcd.isRemoved { try host.checkEtcdIsKnown(etcd) }
+
             // With another ID, k3s was started after the removal, and has made an empty etcd.
             let isOut = etcd.isRemoved || etcd.others.isEmpty && leaving != nil && leaving != etcd.ownID
             if isOut {
@@ -63,6 +67,7 @@ extension HostPlan {
             plan.tell("etcd", "finish an interrupted `martletctl leave`")
             plan.steps = [.retireK3s]
         }
+
         plan.steps += [.moveAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
         let next =
             "stopped and disabled. Continue with the commands that `martletctl setup` prints on the server that stays. "
@@ -78,6 +83,7 @@ extension HostPlan {
             let room = HostFacts.lackOfSpace(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
             try HostFacts.check(host.obstacles(in: etcd) + room)
         }
+
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
         let saving = isResumed ? "" : "save a snapshot, "
         tell("etcd", "\(saving)leave \(names), and move \(host.layout.etcd) aside")
@@ -86,25 +92,30 @@ extension HostPlan {
         tell("to undo", "before `martletctl setup` has run: " + host.wayIntoEtcd(through: etcd.others[0]))
         if etcd.others.count == 2 { tell("", "Two members stop when either fails. Let the next one leave soon.") }
         question = "Continue?"
+
         let endpoints = etcd.others.filter { !$0.isLearner }.map(\.clientURL)
         steps = isResumed ? [] : [.saveEtcd(through: endpoints)]
+
         // `join` must use the address at which the others reach this server, even if k3s' settings do not show it.
         var joining = SetupRequest()
         joining.address = host.provenAddress == host.nodeAddress ? nil : host.provenAddress
         steps += joining.savedText.map { host.writing(.request, $0) } ?? host.removing([.request])
-        // A k3s that starts after its removal joins again, or creates an empty cluster. Until then, it must vote.
+
+        // A k3s that starts after its removal joins again, or creates an empty cluster, so its restarts are disabled.
+        // It keeps running until the removal, which may need its vote.
         steps += [.mark(.leavingEtcd(member: etcd.ownID)), .write(.k3sNoRestart, HostFile.k3sNoRestart.fixedText)]
         steps += [.keepFromBoot(.k3s)] + (needsStart ? [.start(.k3s)] : [])
         steps += [.removeFromEtcd(etcd.ownID, through: endpoints), .retireK3s]
     }
 
-    /// The only member has the cluster, even if it had begun to leave before the others did.
+    /// Returns the plan for etcd's only member. It has the cluster's data, so it stays even if it had begun to leave.
     private static func stay(isResumed: Bool, on host: HostFacts) -> HostPlan {
         var plan = HostPlan()
         if isResumed {
             plan.steps = [.remove(.k3sNoRestart), .enable(.k3s), .start(.k3s)]
             plan.steps += [.checkK3s(uid: host.k3s.cluster?.uid), .mark(nil)]
         }
+
         let text = "this is its only server, so it stays. `martletctl setup` moves its data to Martlet"
         plan.steps.append(.report(Line("etcd", text)))
         return plan
@@ -116,8 +127,10 @@ extension HostPlan {
         guard let address = host.etcdAddress else {
             throw PlanRefusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
         }
+
         tell("k3s", "stop it, and give it \(host.titleOfStore) in its embedded etcd, at \(address). Pods keep running")
         tell("backups", "Martlet's backups stop, and k3s' own snapshots resume")
+
         let name = "\(host.nodeName)-\(host.freshToken.prefix(8))"
         steps += [.disable(.volatileStore), .disable(.martlet)]
         steps += [.exportEtcd(name: name, peerURL: MemberURL.make(address, port: 2380))]

@@ -1,6 +1,6 @@
-/// What a trial has found in the backup that a request names.
+/// The facts that a trial restore has found in the requested backup.
 package struct BackupFacts: Sendable {
-    /// Names the same moment again, also later.
+    /// A selection that keeps naming the same moment when newer backups arrive.
     package var choice = BackupSelection()
     package var location: String {
         get { choice.location }
@@ -8,25 +8,26 @@ package struct BackupFacts: Sendable {
     }
     /// The settings for a bucket.
     package var settings = Settings()
-    /// Such as "revision 7 of 2026-01-31T12:00:00Z".
+    /// The moment in words, such as "revision 7 of 2026-01-31T12:00:00Z".
     package var moment = ""
     package var revision: Int64 = 0
     package var history = ""
-    /// The end of all backups at the location.
+    /// The newest revision in any backup at the location.
     package var newestRevision: Int64 = 0
     package var newestSeconds: Int64 = 0
-    /// The doubts about the choice.
+    /// The reasons why this may not be the backup that the user wants.
     package var warnings: [String] = []
     package var hasSeveralHistories = false
     package var members: [StoreFacts.Member] = []
-    /// Such as "612 keys, 4 namespaces".
+    /// A summary of the data, such as "612 keys, 4 namespaces".
     package var contents = ""
     package var cluster = ClusterFacts()
     package var hasK3sData = false
-    /// The known token that opens k3s' data; nil if none does.
+    /// The known token that decrypts k3s' data; nil if none does.
     package var k3sToken: String?
 
-    /// The record that this host would follow: that of the moment, with the keys that fit its Secrets.
+    /// The saved server settings that this host would get. They are those of the restored moment, with the keys that
+    /// decrypt its Secrets.
     package var server: ServerRecord?
     package var secrets = SecretKeys.notEncrypted
     package var serverNodes: [String] = []
@@ -34,7 +35,7 @@ package struct BackupFacts: Sendable {
 
     package init() {}
 
-    /// What a restore on a new machine would bring back, and what not.
+    /// The lines that say which of k3s' settings and files a restore on a new machine would bring back.
     package var outlook: [Line] {
         guard hasK3sData else { return [] }
         guard let server else {
@@ -44,11 +45,13 @@ package struct BackupFacts: Sendable {
                     "the backup contains no saved server settings: a new machine would lack k3s' settings and files")
             ]
         }
+
         let files = server.files.count { $0.role != .machine }
         let own = server.machineSettings.keys.sorted() + server.files.filter { $0.role == .machine }.map(\.path)
         let brought =
             "k3s \(server.release) of \(server.name); shared settings: \(server.shared.entries.count), files: \(files)"
         var lines = [Line("server", brought)]
+
         if !own.isEmpty {
             lines.append(Line("server", "a new machine gets only a copy of: " + own.joined(separator: ", ")))
         }
@@ -72,9 +75,9 @@ package enum SecretKeys: Equatable, Sendable {
     case notEncrypted
     /// k3s keeps its own keys in its data.
     case inData
-    /// A file of the API server has them.
+    /// The keys are in the API server's encryption configuration file.
     case inFile(path: String)
-    /// A KMS plugin has them, which no backup has.
+    /// The keys are in a KMS plugin, which no backup contains.
     case inService
     case missing(names: [String])
 

@@ -11,7 +11,7 @@ package struct EtcdFacts: Sendable {
         case unknown
     }
 
-    /// Why neither etcd nor its files have told anything; nil if one of them has.
+    /// The reason why neither etcd nor its files could be read; nil if one of them could.
     package var problem: String?
     /// True if a majority has confirmed the members.
     package var hasQuorum = false
@@ -27,13 +27,13 @@ package struct EtcdFacts: Sendable {
     /// The other members whose peer port takes no connection from this host.
     package var unreached: [UInt64] = []
     package var alarms: [String] = []
-    /// A mount point at or below the directory `member`, which keeps that directory from being set aside.
+    /// A mount point at or below the directory `member`, which keeps that directory from being moved aside.
     package var innerMount: String?
     /// The Nodes that run with `disable-etcd` or `disable-apiserver`, each with that setting.
     package var partialServers: [(node: String, setting: String)] = []
     /// The size of the store's file.
     package var sizeBytes: UInt64 = 0
-    /// The room on the disk of k3s' data, and on that of a new store.
+    /// The free space on the disk of k3s' data, and on the disk that a new store would use.
     package var freeBytes = UInt64.max
     package var freeBytesForStore = UInt64.max
 
@@ -66,7 +66,7 @@ extension StoreFacts.Member {
 }
 
 extension K3sFacts {
-    /// True if k3s, without data and without a datastore's endpoint, would make or join an embedded etcd.
+    /// True if k3s would create or join an embedded etcd when it has neither data nor a datastore endpoint.
     var asksForEtcd: Bool { bootstrapsEtcd || joinsEtcd }
     package var bootstrapsEtcd: Bool { handMade("cluster-init")?.isOn == true }
     var joinsEtcd: Bool { handMade("server")?.isOn == true && handMadeToken != nil }

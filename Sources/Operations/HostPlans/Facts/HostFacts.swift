@@ -2,17 +2,17 @@ import MartletPrimitives
 
 /// All that a plan knows about a host.
 package struct HostFacts: Sendable {
-    /// As the kernel has it.
+    /// The host name as the kernel reports it.
     package var fullHostName = ""
-    /// Its first part, in lower case.
+    /// The first label of the host name, in lower case.
     package var hostName = ""
     /// The addresses of the network interfaces. The first is that of the default route.
     package var addresses: [String] = []
-    /// In seconds since 1970.
+    /// The current time, in seconds since 1970.
     package var now: Int64 = 0
-    /// The contents of those that exist.
+    /// The contents of the commands' files. A missing file has no entry.
     package var files: [HostFile: String] = [:]
-    /// The keys in the recovery files among them.
+    /// The backup keys in each recovery file in `files`.
     package var keys: [HostFile: [RecoveryFile.Key]] = [:]
     /// The contents of the files that the service's settings name, by their paths.
     package var attachments: [String: String] = [:]
@@ -29,18 +29,18 @@ package struct HostFacts: Sendable {
     /// Nil if the data directory holds no member.
     package var store: StoreFacts?
     package var k3s = K3sFacts()
-    /// The checksums of those files that a record of a server names, and that exist here.
+    /// The checksums of this host's copies of the files in a `ServerRecord`, by their paths.
     var checksums: [String: String] = [:]
     package var disks = DiskFacts()
     /// The backup directories that the command may choose, by their paths.
     package var directories: [String: DirectoryFacts] = [:]
     /// The peer URLs of other members at which something listens.
     package var responding: Set<String> = []
-    /// Those of Martlet's ports that another program holds.
+    /// The ports that Martlet needs and on which another process listens.
     package var takenPorts: [Int] = []
     package var hasSQLiteLibrary = true
     package var hasCurlLibrary = true
-    /// Random values, for a plan that needs them.
+    /// A random key and a random token. They are drawn beforehand, so that plans stay pure functions.
     package var freshKey = RecoveryFile.Key(secret: "", recipient: "")
     package var freshToken = ""
 
@@ -103,7 +103,7 @@ package struct HostFacts: Sendable {
         return record?.isStoreOnly == true
     }
 
-    /// The location to which the member sends its backups; nil unless a command has made this host.
+    /// The location to which the member sends its backups; nil unless a command has set up this host.
     package var backupLocation: String? {
         record.map { record in settings[Settings.location].flatMap { $0.isEmpty ? nil : $0 } ?? record.backupLocation }
     }
@@ -114,12 +114,14 @@ package struct HostFacts: Sendable {
         return recipients.isEmpty || allKeys.isEmpty || allKeys.contains { recipients.contains($0.recipient) }
     }
 
+    /// The service's settings without the user's environment files: the commands' file, and the unit's backup settings.
     var ownSettings: Settings {
         let backups = Settings(
             unitSettings.values.filter { $0.key.hasPrefix("ETCD_BACKUP_") || $0.key.hasPrefix("AWS_") })
         return backups.overridden(by: Settings(text: files[.settings] ?? ""))
     }
 
+    /// True if k3s has a configuration file that connects it to Martlet.
     package var isK3sAttached: Bool { HostFile.k3sConnections.contains { files[$0] != nil } }
 
     /// The datastore in which k3s has a cluster of its own.
@@ -147,6 +149,7 @@ package struct HostFacts: Sendable {
     }
 }
 
+/// The facts about this host's member, its cluster and its data.
 package struct StoreFacts: Sendable {
     /// A member of the cluster.
     package struct Member: Equatable, Sendable {
@@ -170,16 +173,16 @@ package struct StoreFacts: Sendable {
         var title: String { name.isEmpty ? peerURL : name }
     }
 
-    /// What a member that serves has told.
+    /// The facts that are read from a running member.
     package struct Contents: Sendable {
         package var keyCount: Int64 = 0
         package var hasK3sData = false
-        /// Those of the tokens that this host knows that open those data.
+        /// This host's k3s tokens that decrypt the k3s data in the store.
         package var fittingK3sTokens: [String] = []
         package var hasKubernetesData = false
         package var hasVolatileMark = false
         package var recipient: String?
-        /// The records that a key of this host has sealed.
+        /// The saved server settings that this host's backup keys can authenticate and decrypt.
         package var servers: [ServerRecord] = []
 
         package init() {}
@@ -199,20 +202,20 @@ package struct StoreFacts: Sendable {
     package var cluster: ClusterFacts?
     /// True if the member has certificates of a cluster with join tokens.
     package var isEnrolled = false
-    /// True if another host answers as this member at its recorded address.
+    /// True if another host responds as this member at its recorded address.
     package var isCopy = false
 
     package init() {}
 }
 
-/// Names the Kubernetes cluster in some data.
+/// Identifies the Kubernetes cluster in a datastore or a backup.
 package struct ClusterFacts: Equatable, Sendable {
-    /// That of the namespace `kube-system`; nil for data without it.
+    /// The UID of the namespace `kube-system`; nil for data without that namespace.
     package var uid: String?
     /// The creation of that namespace, in seconds since 1970.
     package var createdSeconds: Int64?
     package var keyCount: Int64 = 0
-    /// Nil unless the data come from k3s' embedded etcd.
+    /// Nil unless the data comes from k3s' embedded etcd.
     package var etcdOrigin: EtcdOrigin?
 
     package init(uid: String? = nil, createdSeconds: Int64? = nil, keyCount: Int64 = 0) {
@@ -221,11 +224,12 @@ package struct ClusterFacts: Equatable, Sendable {
         self.keyCount = keyCount
     }
 
-    /// Such as "3f2a9c1b (41 days old, 612 keys)".
+    /// Returns a description such as "the cluster 3f2a9c1b (41 days old, 612 keys)".
     package func title(now: Int64) -> String {
         let size = Self.counted(keyCount, "key")
         guard let uid else { return "data without a Kubernetes cluster (\(size))" }
         let units: [(seconds: Int64, name: String)] = [(86400, "day"), (3600, "hour"), (60, "minute"), (1, "second")]
+
         guard let created = createdSeconds, (0...max(0, now)).contains(created) else {
             return "the cluster \(uid.prefix(8)) (\(size))"
         }
@@ -238,7 +242,7 @@ package struct ClusterFacts: Equatable, Sendable {
 
 /// The disks of the store and of k3s.
 package struct DiskFacts: Sendable {
-    /// The directory to which `HostPath.data` is a link.
+    /// The target of `HostPath.data`, if that is a symlink.
     package var storeTarget: String?
     package var isStoreTargetMissing = false
     /// k3s' directory, if that is on another disk than the system and the store.
@@ -249,14 +253,15 @@ package struct DiskFacts: Sendable {
     package init() {}
 }
 
+/// The facts about a directory for backups.
 package struct DirectoryFacts: Sendable {
     /// Why the service cannot use the directory, with the remedy.
     package var problem: String?
     package var isOnStoreDisk = false
     package var isOnNetwork = false
-    /// True if no other host can have its files.
+    /// True if the directory is on a disk that no other host can share.
     package var isOfThisHost = false
-    /// Empty on the system's disk; nil if it is unknown.
+    /// The mount point of the directory's disk. It is empty for the system disk, and nil if it is unknown.
     package var mountPoint: String?
 
     package init() {}

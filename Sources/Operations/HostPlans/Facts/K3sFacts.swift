@@ -11,14 +11,15 @@ package struct K3sFacts: Sendable {
             case flag
         }
 
-        /// A file, or the unit.
+        /// The file or the unit that contains the setting.
         package let origin: String
-        /// As in `config.yaml`, without a `+`.
+        /// The name as in `config.yaml`, without a trailing `+`.
         package let name: String
-        /// Several for a list. For a setting that names a token's file, that file's content.
+        /// The value, or the elements of a list. For a setting that names a token file, the value is that file's
+        /// content.
         package var values: [String]
         package var source = Source.file
-        /// True if a list goes on from the earlier one, as with `name+:` and with flags.
+        /// True if the values extend an earlier list, as with `name+:` and with flags.
         package var appends = false
         /// True if it is in a file that the commands write.
         package var isOwn = false
@@ -35,26 +36,26 @@ package struct K3sFacts: Sendable {
 
         package var value: String { values.joined(separator: " ") }
 
-        /// Knows Go's and YAML's spellings of false.
+        /// False if the value is empty, or is one of Go's or YAML's spellings of false.
         var isOn: Bool { !["", "false", "f", "0", "no", "n", "off"].contains(value.lowercased()) }
     }
 
     package static let unitOrigin = "the unit k3s.service"
-    /// The shared settings that the recovery file has too, as in 0.5.0.
+    /// The shared settings that are also saved in the recovery file, where 0.5.0 expects them.
     static let sharedNames = ["agent-token", "secrets-encryption", "secrets-encryption-provider"]
 
-    /// The path of the program; nil without a unit.
+    /// The path of the k3s binary; nil if k3s has no unit.
     package var program: String?
-    /// Such as `1.36.1`; empty if it is unknown.
+    /// The version, such as `1.36.1`; empty if it is unknown.
     package var version = ""
     package var settingsFile = HostPath.k3sSettings
-    /// In the order in which they override each other.
+    /// All settings. A later one overrides an earlier one.
     package var settings: [Setting] = []
     /// The secret of the token in the server's directory.
     package var token: String?
-    /// False beside an embedded etcd, which k3s prefers.
+    /// True if k3s has a SQLite database and no embedded etcd, which it would prefer.
     package var hasSQLite = false
-    /// What SQLite or the embedded etcd has; nil if it cannot be read now.
+    /// The cluster in SQLite or in the embedded etcd; nil if it cannot be read now.
     package var cluster: ClusterFacts?
     /// True if a file in the place of SQLite keeps k3s from starting without Martlet.
     package var isSQLiteBlocked = false
@@ -75,7 +76,7 @@ package struct K3sFacts: Sendable {
     package var usersFiles: [String] = []
     /// True if k3s serves, or has left its kubeconfig.
     package var hasRun = false
-    /// The UID that a k3s without Martlet has told; nil if it was not asked, or has not answered.
+    /// The cluster UID that k3s reports while it does not use Martlet; nil if k3s was not asked, or has not responded.
     package var servedUID: String?
     /// True if the user's variables set the timers of k3s' own election.
     package var hasElectionVariables: Bool = false
@@ -84,13 +85,13 @@ package struct K3sFacts: Sendable {
 
     package init() {}
 
-    /// The version and a blank; empty if it is unknown.
+    /// The version followed by a space; empty if the version is unknown.
     var versionPrefix: String { version.isEmpty ? "" : version + " " }
 
-    /// The setting that counts.
+    /// Returns the effective setting with this name.
     package func setting(_ name: String) -> Setting? { settings.last { $0.name == name } }
 
-    /// The setting that would count without the commands' files.
+    /// Returns the setting that would be effective without the commands' files.
     func handMade(_ name: String) -> Setting? { settings.last { $0.name == name && !$0.isOwn } }
 
     /// The command that resets this server's embedded etcd. In a shell, k3s lacks the flags and variables of its unit.
@@ -108,7 +109,7 @@ package struct K3sFacts: Sendable {
         settings.filter { $0.name == name }.reduce([]) { ($1.appends ? $0 : []) + $1.values }
     }
 
-    /// The settings by which a server runs only etcd, or only the rest.
+    /// The settings that make a server run only etcd, or only the control plane.
     package var partialRoles: [Setting] { ["disable-etcd", "disable-apiserver"].compactMap(setting).filter(\.isOn) }
 
     package var dataDirectory: String {
@@ -117,7 +118,7 @@ package struct K3sFacts: Sendable {
         return "/" + path.split(separator: "/").joined(separator: "/")
     }
 
-    /// Empty for k3s' own SQLite or etcd. The URL of a database may have a password.
+    /// The datastore endpoints; empty for k3s' own SQLite or etcd. The URL of a database may contain a password.
     package var endpoints: [String] {
         (setting("datastore-endpoint")?.value ?? "").split(separator: ",").map(\.trimmed)
     }
@@ -138,15 +139,17 @@ package struct K3sFacts: Sendable {
     var canKeepLeasesInMemory: Bool {
         let lists = settings.filter { $0.name == "kube-apiserver-arg" && !$0.isOwn }
         if lists.contains(where: { !$0.appends && overrides($0, .k3sTLS) }) { return false }
+
         let hasOverrides = lists.flatMap(\.values).contains {
             $0.drop { $0 == "-" }.hasPrefix("etcd-servers-overrides=")
         }
-        // Earlier versions keep only the last of repeated arguments.
+
+        // Before 1.24, k3s keeps only the last occurrence of a repeated argument.
         let numbers = version.split(separator: ".").compactMap { Int($0) }
         return !hasOverrides || numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
     }
 
-    /// A token's file overrides a token, wherever each is given.
+    /// The setting by which the user gives k3s a token. `token-file` overrides `token`, wherever each is set.
     var handMadeToken: Setting? { ["token-file", "token"].compactMap(handMade).first { !$0.value.trimmed.isEmpty } }
 
     package var handMadeSecret: String? { handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value.trimmed) } }

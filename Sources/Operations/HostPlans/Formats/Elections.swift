@@ -11,11 +11,11 @@ package struct Elections: Equatable, Sendable {
 
     struct Timers: Equatable, Sendable {
         static let kubernetes: Timers = Timers(lease: 15, deadline: 10, retry: 2)
-        /// Safe beside each of the other two.
+        /// These timers can be mixed safely with either `kubernetes` or `patient`.
         static let transitional: Timers = Timers(lease: 60, deadline: 10, retry: 2)
         static let patient: Timers = Timers(lease: 60, deadline: 40, retry: 10)
 
-        /// In seconds.
+        /// The Lease duration, the renew deadline and the retry period, in seconds.
         let lease: Int
         let deadline: Int
         let retry: Int
@@ -33,7 +33,7 @@ package struct Elections: Equatable, Sendable {
         "leader-elect-lease-duration", "leader-elect-renew-deadline", "leader-elect-retry-period",
     ]
 
-    /// Nil for a server from before the flag, which keeps Kubernetes' timers.
+    /// Nil for a server that was set up before `--election-timers` existed. It keeps Kubernetes' timers.
     package var choice: Choice?
     var timers: [Timers] = components.map { _ in .kubernetes }
 
@@ -48,6 +48,7 @@ package struct Elections: Equatable, Sendable {
                 let value: GoDuration? = given.flatMap { GoDuration(String($0.drop { $0 != "=" }.dropFirst())) }
                 return value.map { Int($0.seconds.rounded(.up)) } ?? otherwise
             }
+
             let usual: Timers = .kubernetes
             return Timers(
                 lease: seconds(0, otherwise: usual.lease), deadline: seconds(1, otherwise: usual.deadline),
@@ -59,11 +60,12 @@ package struct Elections: Equatable, Sendable {
         let words: [Substring] = text.split(separator: " ")
         let numbers: [[Int]] = words.dropFirst().map { $0.split(separator: "/").compactMap { Int($0) } }
         guard numbers.count == Self.components.count, numbers.allSatisfy({ $0.count == 3 }) else { return nil }
+
         choice = Choice(rawValue: String(words[0]))
         timers = numbers.map { Timers(lease: $0[0], deadline: $0[1], retry: $0[2]) }
     }
 
-    /// Empty for a server that has made no choice, and has Kubernetes' timers.
+    /// The encoded timers. The text is empty for a server that has made no choice and has Kubernetes' timers.
     var text: String {
         guard self != Elections() else { return "" }
         return ([choice?.rawValue ?? "-"] + timers.map { "\($0.lease)/\($0.deadline)/\($0.retry)" })

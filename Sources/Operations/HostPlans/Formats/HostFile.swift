@@ -8,8 +8,9 @@ package enum HostFile: String, CaseIterable, Sendable {
     case recovery = "/root/martlet-recovery.key"
     /// A recovery file that `join` or `restore` hands to `setup`.
     case inheritance = "/etc/martlet/inherited.key"
-    /// The arguments of a `join` that has not ended.
+    /// The arguments of an unfinished `join`.
     case invitation = "/etc/martlet/invitation"
+    /// The marker of an unfinished command. See `Unfinished`.
     case unfinished = "/etc/martlet/unfinished"
     /// The flags of the unfinished command.
     case request = "/etc/martlet/request"
@@ -24,17 +25,18 @@ package enum HostFile: String, CaseIterable, Sendable {
     /// k3s' `kubectl` opens every file in `config.yaml.d`, so secrets are outside of it.
     case k3sToken = "/etc/rancher/k3s/martlet-token.env"
     case k3sAgentToken = "/etc/rancher/k3s/martlet-agent-token"
-    /// The place of the token in 0.5.0.
+    /// The file in which 0.5.0 kept the token.
     case k3sEarlierToken = "/etc/rancher/k3s/config.yaml.d/martlet-token.yaml"
-    /// It is not in `/etc`, where people and their tools keep their own drop-ins.
+    /// This drop-in is outside `/etc`, where users and their tools manage their own drop-ins.
     case k3sDropIn = "/usr/local/lib/systemd/system/k3s.service.d/martlet.conf"
-    /// The settings that this server has got from another. It stays after `leave`, because the data may need it.
+    /// The settings that this server has inherited from another. The file stays after `leave`, because the data may
+    /// need them.
     case k3sShared = "/etc/rancher/k3s/config.yaml.d/martlet-shared.yaml"
-    /// After `leave`, it keeps `cluster-init` from converting SQLite, which would lower every revision.
+    /// After `leave`, this file keeps `cluster-init` from converting SQLite to etcd, which would lower every revision.
     case k3sSQLite = "/etc/rancher/k3s/config.yaml.d/martlet-sqlite.yaml"
-    /// It exists while a server leaves k3s' etcd.
+    /// This drop-in exists only while a server leaves k3s' etcd.
     case k3sNoRestart = "/run/systemd/system/k3s.service.d/zz-martlet-leave.conf"
-    /// The manual has these two for a set-up by hand.
+    /// Users create these two files when they follow the manual's setup by hand.
     case k3sSocket = "/etc/rancher/k3s/config.yaml.d/martlet-socket.yaml"
     case k3sCluster = "/etc/rancher/k3s/config.yaml.d/martlet-cluster.yaml"
 
@@ -144,7 +146,7 @@ package enum HostPath {
     package static let k3sRegistries = "/etc/rancher/k3s/registries.yaml"
     package static let k3sKubeconfig = "/etc/rancher/k3s/k3s.yaml"
     package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
-    /// The package has the manual there, and the tarball in its directory `docs`.
+    /// The directory in which the package installs the manual. The tarball has it in `docs`.
     private static let pages = "/usr/share/martlet/docs/"
     static let moves = pages + "getting-started/k3s-migration.md"
     package static let etcdTrouble = moves + "#if-etcd-is-in-trouble"
@@ -178,7 +180,7 @@ package struct HostLayout: Equatable, Sendable {
 package enum HostKey {
     /// The namespace whose UID names a cluster.
     package static let systemNamespace = "/registry/namespaces/kube-system"
-    /// A member's ID in hexadecimal follows.
+    /// The prefix of the saved server settings. The member's ID follows in hexadecimal.
     package static let servers = "/martlet/servers/"
     package static let volatileMark = "/martlet/volatile-store"
     /// Its value is an `EtcdOrigin`.

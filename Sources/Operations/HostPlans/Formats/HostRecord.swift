@@ -1,4 +1,4 @@
-// The file by which a host says that `martletctl setup`, `join` or `restore` has made it.
+// The file which says that `martletctl setup`, `join` or `restore` has configured this host.
 //
 // Owner thread: none. Format: lines `NAME=value` without quotes, and comments that begin with `#`. A reader skips names
 // that it does not know. Only root can read the file, because its URLs and the token are secrets.
@@ -13,7 +13,7 @@ package struct HostRecord: Equatable, Sendable {
     package var keyFile = "/var/lib/martlet/pki/client.key"
     /// A directory, or `s3://BUCKET/PREFIX`.
     package var backupLocation = ""
-    /// The mount point of the disk that has the directory, unless that is the system's.
+    /// The mount point of the backup directory's disk, unless that is the system disk.
     package var backupMount = ""
     /// The location that the backups had before a restore put them on the host's own disk.
     package var meantLocation = ""
@@ -65,7 +65,7 @@ package struct HostRecord: Equatable, Sendable {
 
     /// The content of the file.
     package var text: String {
-        // Without the later fields, the file of an earlier release needs no change.
+        // Newer fields are omitted while they are empty, so that the file of an earlier release needs no change.
         let written = Self.fields.filter {
             !["BACKUP_MOUNT", "MEANT_FOR", "ELECTION_TIMERS", "ROLE"].contains($0.name)
                 || !self[keyPath: $0.value].isEmpty
@@ -77,6 +77,7 @@ package struct HostRecord: Equatable, Sendable {
     /// The part of a token that encrypts k3s' data. The long form `K10HASH::server:SECRET` also names k3s' CA.
     package static func secret(ofK3sToken text: String) -> String {
         let token = text.split(whereSeparator: \.isNewline).first ?? ""
+
         guard token.hasPrefix("K10") else { return String(token) }
         let parts = token.split(separator: ":", maxSplits: 3, omittingEmptySubsequences: false)
         return String(parts.count == 4 ? parts[3] : token)

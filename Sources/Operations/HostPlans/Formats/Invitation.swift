@@ -2,8 +2,9 @@ import MartletPrimitives
 
 /// The code that `invite` prints and `join` takes.
 ///
-/// It has no lasting secret. Those wait in the store under `storeKey`, encrypted for `secret` and on a lease. The new
-/// member receives them with the data, over the connection that the join token pins, and deletes the key.
+/// The code contains no long-lived secret. The cluster's secrets are in the store under `storeKey`, encrypted with
+/// `secret` and attached to a lease. The new member receives them with the data, over the connection that the join
+/// token pins, and deletes the key.
 ///
 /// The code of a store-only member has no `secret`, so 0.6.0 refuses it.
 ///
@@ -17,18 +18,18 @@ package struct Invitation: Equatable, Sendable {
     package var isStoreOnly: Bool = false
     /// The timers of the inviting server.
     package var elections: Elections = Elections()
-    /// 32 bytes; empty for a store-only member.
+    /// The 32-byte key that decrypts the cluster's secrets; empty for a store-only member.
     package var secret: [UInt8] = []
-    /// In seconds since 1970.
+    /// The time at which the code expires, in seconds since 1970.
     package var expiry: Int64 = 0
-    /// The members that stay.
+    /// The names of the voters, except one that the new member replaces.
     package var names: [String] = []
     package var peerURLs: [String] = []
     /// True if the inviting host has its backups on another disk than its store.
     package var hasBackupsElsewhere = false
     /// The shared settings. Empty with a bucket, whose settings may be secret.
     package var settings = Settings()
-    /// Nil in a code of 0.5.0.
+    /// The Kubernetes cluster in the store; nil in a code of 0.5.0.
     package var cluster: ClusterFacts?
     /// The outline of the inviting server's record; nil if k3s has not run yet.
     package var server: ServerRecord?
@@ -44,6 +45,7 @@ package struct Invitation: Equatable, Sendable {
             throw PlanRefusal(
                 "this is not a join code from `martletctl invite`, or only a part of one: copy the whole line")
         }
+
         token = "\(parts[0]).\(parts[1])"
         let text = String(decoding: bytes.dropLast(8), as: UTF8.self)
         let fields = Settings(text: text)
@@ -51,6 +53,7 @@ package struct Invitation: Equatable, Sendable {
             let secret = Base64.url.decode((fields["s"] ?? "").utf8), secret.count == (fields["o"] == nil ? 32 : 0),
             let expiry = fields["e"].flatMap({ Int64($0) })
         else { throw PlanRefusal("the join code is cut off or mistyped: copy the whole line") }
+
         self.id = id
         self.secret = secret
         self.expiry = expiry
@@ -67,7 +70,7 @@ package struct Invitation: Equatable, Sendable {
         }
     }
 
-    /// Sixteen bits that tell another token from k3s' own, and do not give that away.
+    /// Returns a 16-bit checksum of a k3s token, which detects a wrong token without revealing the right one.
     package static func hint(of token: String) -> String { String(checksum(token).prefix(4)) }
 
     package var storeKey: String { "/martlet/invitations/" + id }
@@ -86,6 +89,7 @@ package struct Invitation: Equatable, Sendable {
         fields["u"] = cluster?.uid
         fields["c"] = cluster?.createdSeconds.map { "\($0)" }
         fields["k"] = cluster.map { "\($0.keyCount)" }
+
         let needsTimers: Bool =
             elections.endangersOldServers && Elections.respectsHolder(server?.release ?? "") == false
         return token + "." + Self.encode(Array((fields.text + Self.checksum(token + fields.text)).utf8))

@@ -1,14 +1,14 @@
-/// Tells k3s' own files in its directory `server` from those that the user keeps there.
+/// Distinguishes k3s' own files in its directory `server` from the files that the user keeps there.
 /// Source: the paths in `CreateRuntimeCertFiles` of k3s' package `deps`.
 package enum K3sServerFiles {
     /// The directories that belong to one cluster. `db` comes first: with its stamp there, an old k3s would create new
     /// keys and not fetch the store's.
     package static let ofCluster = ["db", "cred", "tls"]
-    /// The token comes last, because a repetition sees by it that the directory is of another cluster.
+    /// The token files. `token` is moved last, because it shows a rerun that the directory belongs to another cluster.
     package static let tokens = ["agent-token", "node-token", "token"]
     /// k3s' own directories. Where the user has made one a mount point or a symlink, only its content is moved aside.
     package static let directories = ofCluster + ["db/etcd", "tls/etcd"]
-    /// It holds no state of the cluster, so a mount point or a symlink there stays untouched.
+    /// The directory of etcd snapshots. It holds no live state, so a mount point or a symlink there stays untouched.
     package static let snapshots = "db/snapshots"
 
     private static let keyPairs = [

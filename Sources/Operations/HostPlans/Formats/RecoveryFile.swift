@@ -2,8 +2,8 @@ import MartletPrimitives
 
 /// All that a new machine needs besides the backups.
 ///
-/// Format: a file of private keys for the tool age, whose comments `# NAME: value` hold the rest. So `age -d -i` and
-/// `--identity` take it too. A reader skips names that it does not know.
+/// Format: an identity file of the tool age, with all other fields in comments of the form `# NAME: value`. So `age -d
+/// -i` and `--identity` accept it too. A reader skips names that it does not know.
 package struct RecoveryFile: Equatable, Sendable {
     /// A key of age.
     package struct Key: Equatable, Sendable {
@@ -17,9 +17,9 @@ package struct RecoveryFile: Equatable, Sendable {
     }
 
     package var keys: [Key] = []
-    /// Empty if it is unknown.
+    /// The secret of k3s' token; empty if it is unknown.
     package var k3sToken = ""
-    /// Older backups may need these.
+    /// The tokens that k3s had before, which older backups may need.
     package var earlierK3sTokens: [String] = []
     /// The settings of k3s that all servers need.
     package var k3sSettings: [String: String] = [:]
@@ -33,19 +33,20 @@ package struct RecoveryFile: Equatable, Sendable {
     var hadOtherMembers = false
     /// Set by a restore that puts the backups on the host's own disk: the location for which they were meant.
     var meantLocation = ""
-    /// The record that a new server follows. Only `join` and `restore` hand one over.
+    /// The saved server settings for a new server. Only `join` and `restore` set this field.
     package var server: ServerRecord?
-    /// The timers that a new server takes over. Only `join` and `restore` hand them over.
+    /// The election timers for a new server. Only `join` and `restore` set this field.
     package var elections: Elections?
 
     package init() {}
 
-    /// - Parameter keys: Those of the text.
+    /// - Parameter keys: The keys in the text, which the caller has parsed.
     package init(text: String, keys: [Key]) {
         self.keys = keys
         for line in text.split(whereSeparator: \.isNewline) {
             let parts = line.split(separator: " ", maxSplits: 2)
             guard parts.count == 3, parts[0] == "#" else { continue }
+
             let value = parts[2].trimmed
             switch parts[1] {
             case "k3s-token:": k3sToken = value
@@ -74,12 +75,12 @@ package struct RecoveryFile: Equatable, Sendable {
         }
     }
 
-    /// The files that the settings name. Others are not written, wherever their paths point.
+    /// The attachments that the settings name. Only these are written to a host, whatever other paths the file lists.
     package var namedAttachments: [String: String] {
         attachments.filter { file in Settings.attachments.contains { settings[$0] == file.key } }
     }
 
-    /// True if a copy of the other file does not lead to this one's backups.
+    /// Returns true if a copy of the other file is no longer enough to find and decrypt the backups.
     func outdates(_ other: RecoveryFile) -> Bool {
         func access(_ file: RecoveryFile) -> [String: String] {
             file.settings.values.filter {
@@ -99,12 +100,14 @@ package struct RecoveryFile: Equatable, Sendable {
         fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
         fields += [("meant-for", meantLocation), ("elections", elections?.text ?? "")]
         fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }
+
         for (path, text) in attachments.sorted(by: { $0.key < $1.key }) {
             fields.append(("file", String(decoding: Base64.standard.encode(text.utf8), as: UTF8.self) + " " + path))
         }
         if let server {
             fields.append(("server", String(decoding: Base64.standard.encode(server.text.utf8), as: UTF8.self)))
         }
+
         let head = "# Martlet's recovery file. On a new machine, run `martletctl restore LOCATION --key THIS-FILE`.\n"
         let comments: [String] = fields.filter { !$0.value.isEmpty }.map { "# \($0.name): \($0.value)\n" }
         let secrets: [String] = keys.map { $0.secret + "\n" }

@@ -1,4 +1,4 @@
-/// The flags of an unfinished command, by which the command that finishes it does what the user asked for.
+/// Saves the flags of an unfinished command, so that the command that finishes it does what the user asked for.
 ///
 /// Format of `HostFile.request`: comments `# flag: NAME=value`, and then the recovery file of `--key`. Only root can
 /// read it, because URLs can contain passwords. Consents such as `--afresh` and `--yes` are never saved.
@@ -12,23 +12,25 @@ extension SetupRequest {
         ]
     }
 
-    /// Empty unless a command on this host has yet to use them.
+    /// Reads the saved flags. The request is empty unless a command on this host has yet to apply them.
     package init(savedOn host: HostFacts) {
         self.init()
         let state = host.state
         guard let text = host.files[.request], !state.progress.isSettled || state.holder == .formerEtcdPeers else {
             return
         }
+
         let lines = text.split(whereSeparator: \.isNewline).filter { $0.hasPrefix(Self.linePrefix) }
         let flags = Settings(text: lines.map { $0.dropFirst(Self.linePrefix.count) }.joined(separator: "\n"))
         for field in Self.savedFields { self[keyPath: field.value] = flags.values[field.name] }
         keepsK3sSettings = flags["KEEP"] != nil
         key = host.recoveryFile(.request).flatMap { $0.keys.isEmpty ? nil : $0 }
+
         // The power cut that has interrupted the command may also have given the host another address.
         if let address, !MemberURL.isLoopback(address), !host.mayHave(address) { self.address = nil }
     }
 
-    /// Nil if there is nothing to save.
+    /// The content of `HostFile.request`; nil if there is nothing to save.
     var savedText: String? {
         var flags = Settings(keepsK3sSettings ? ["KEEP": "1"] : [:])
         for field in Self.savedFields { flags[field.name] = self[keyPath: field.value] }
@@ -47,7 +49,7 @@ extension SetupRequest {
         return request
     }
 
-    /// The flags as words of a shell, without consents.
+    /// Returns the flags, quoted for a shell, without consents such as `--afresh`.
     ///
     /// - Parameter showsURLs: False unless the user has just typed them.
     func flags(showsURLs: Bool) -> [String] {
@@ -66,8 +68,8 @@ extension SetupRequest {
 }
 
 extension HostPlan {
-    /// Saves the flags before the first mark, in place of an earlier command's, and removes them once they are in
-    /// effect.
+    /// Adds the steps that save the flags before the first marker, replacing those of an earlier command, and that
+    /// remove them once they are in effect.
     mutating func save(_ request: SetupRequest, on host: HostFacts) {
         let ends: [Step] = [.mark(nil), .mark(.trying)]
         var exists = host.files[.request] != nil
@@ -76,6 +78,7 @@ extension HostPlan {
             steps.insert(contentsOf: text.map { host.writing(.request, $0) } ?? host.removing([.request]), at: first)
             exists = text != nil
         }
+
         if exists, let end = steps.firstIndex(where: ends.contains) { steps.insert(.remove(.request), at: end) }
     }
 }

@@ -1,18 +1,19 @@
 import MartletPrimitives
 
-/// What a k3s server has outside of its datastore. Each member keeps its record in the store, so every backup has it.
+/// The saved server settings: the configuration and files that a k3s server has outside its datastore. Each member
+/// keeps its record in the store, so every backup contains it.
 ///
 /// Format: lines of words, each after the first in Base64. A reader skips lines that it does not know.
 package struct ServerRecord: Equatable, Sendable {
     package struct File: Equatable, Sendable {
         package enum Role: String, Sendable {
-            /// A shared setting names it, so all servers need the same.
+            /// A file that a shared setting names, so all servers need the same content.
             case policy
             /// `registries.yaml`, or a file that it names.
             case registry
-            /// A setting of this machine alone names it.
+            /// A file that only a machine-specific setting names.
             case machine
-            /// Its path counts from k3s' directory `manifests`.
+            /// A manifest, whose path is relative to k3s' directory `manifests`.
             case manifest
         }
 
@@ -33,7 +34,7 @@ package struct ServerRecord: Equatable, Sendable {
             self.checksum = checksum
         }
 
-        /// Tells files apart. It is no protection.
+        /// Returns a checksum that detects different contents. It does not protect against forgery.
         static func checksum(_ bytes: [UInt8]) -> String { bytes.withUnsafeBytes { CRC32C.checksum($0) }.hex(width: 8) }
 
         var isSkip: Bool { role == .manifest && path.hasSuffix(".skip") }
@@ -44,20 +45,20 @@ package struct ServerRecord: Equatable, Sendable {
     /// The limit for all files together. The record must fit into one request, also inside an invitation.
     package static let filesBytesMax = 512 << 10
 
-    /// The member's.
+    /// The name of the server's member.
     package var name = ""
     package var nodeName = ""
-    /// Such as `v1.36.1+k3s1`.
+    /// The release of k3s, such as `v1.36.1+k3s1`.
     package var release = ""
-    /// The size and time of k3s' program. While they stay, `release` does.
+    /// The size and modification time of the k3s binary. While they are unchanged, `release` is still valid.
     package var programStamp = ""
     package var tokens: [String] = []
-    /// As k3s has combined them, without those that connect it to Martlet.
+    /// The settings as k3s combines them, without those that connect it to Martlet.
     package var settings: [String: [String]] = [:]
     package var files: [File] = []
-    /// The paths of the files that are too large, or are programs.
+    /// The paths of the files that are not saved, because they are too large or are executables.
     package var leftOut: [String] = []
-    /// The directories that the path of a file leaves again by `..`. That path works only if they exist.
+    /// The directories that precede a `..` in the path of a file. Such a path works only if they exist.
     package var passedDirectories: [String] = []
     /// The timers that k3s gets, also those that the commands have set.
     package var elections: Elections = Elections()
@@ -71,6 +72,7 @@ package struct ServerRecord: Equatable, Sendable {
             let fields = words.dropFirst().compactMap { Base64.standard.decode($0.utf8) }
             let texts = fields.map { String(decoding: $0, as: UTF8.self) }
             guard let first = texts.first, fields.count == words.count - 1 else { continue }
+
             switch words[0] {
             case "name": name = first
             case "node": nodeName = first
@@ -87,6 +89,7 @@ package struct ServerRecord: Equatable, Sendable {
             default: continue
             }
         }
+
         // A record of 0.6.0 has only the user's own timers.
         elections = recorded ?? Elections(nil) { [settings] in settings[$0] ?? [] }
     }
@@ -97,6 +100,7 @@ package struct ServerRecord: Equatable, Sendable {
             return ([word] + fields.map { String(decoding: Base64.standard.encode($0), as: UTF8.self) })
                 .joined(separator: " ") + "\n"
         }
+
         let head = [
             ("name", name), ("node", nodeName), ("release", release), ("program", programStamp),
             ("elections", elections.text),
@@ -111,7 +115,7 @@ package struct ServerRecord: Equatable, Sendable {
 
     package var shared: SharedSettings { SharedSettings(settings) }
 
-    /// What a joining host needs to know before it changes anything. It has no secret.
+    /// The part of the record that a joining host needs before it changes anything. It contains no secret.
     package var outline: ServerRecord {
         var outline = ServerRecord()
         outline.release = release
@@ -123,11 +127,12 @@ package struct ServerRecord: Equatable, Sendable {
         return outline
     }
 
-    /// The record that a host of this name follows: its own, or else the one with the most files.
+    /// Returns the record for the member with this name: its own, or else the one with the most files.
     package static func choose(from records: [ServerRecord], for name: String) -> ServerRecord? {
         records.first { $0.name == name } ?? records.max { $0.files.count < $1.files.count }
     }
 
+    /// Returns whether a path is safe to write: it has no `..`, and is relative only for a manifest.
     private static func isPlain(_ path: String, _ role: File.Role) -> Bool {
         path.hasPrefix("/") == (role != .manifest) && !path.split(separator: "/").contains("..")
     }

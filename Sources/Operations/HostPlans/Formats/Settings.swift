@@ -33,7 +33,7 @@ package struct Settings: Equatable, Sendable {
         }
     }
 
-    /// An empty value counts as none.
+    /// The value of a variable. An empty value reads as nil.
     package subscript(name: String) -> String? {
         get { values[name].flatMap { $0.isEmpty ? nil : $0 } }
         set { values[name] = newValue }
@@ -43,7 +43,7 @@ package struct Settings: Equatable, Sendable {
         values.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.quoted($0.value))\n" }.joined()
     }
 
-    /// The settings that all members should have alike.
+    /// The settings that should be the same on all members.
     package var shared: Settings {
         Settings(
             values.filter {
@@ -74,6 +74,7 @@ package struct Settings: Equatable, Sendable {
             continues = line.hasSuffix("\\")
             lines.append(start + String(line.dropLast(continues ? 1 : 0)))
         }
+
         return lines.compactMap { line in
             name(inLine: line[...]).map { ($0, line.drop { $0 != "=" }.dropFirst().trimmed) }
         }
@@ -94,7 +95,7 @@ package struct Settings: Equatable, Sendable {
         return !name.isEmpty && name.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" } ? name : nil
     }
 
-    /// Splits a text at blanks, and removes quotes and backslashes as a shell does.
+    /// Splits a text at whitespace, and removes quotes and backslashes as a shell does.
     package static func words(_ text: Substring) -> [String] {
         var words: [String] = []
         var word = ""
@@ -117,10 +118,11 @@ package struct Settings: Equatable, Sendable {
                 word.append(character)
             }
         }
+
         return word.isEmpty ? words : words + [word]
     }
 
-    /// The text as one word of a shell's command.
+    /// Quotes the text, if necessary, so that a shell reads it as one word.
     package static func shellWord(_ text: String) -> String {
         if !text.isEmpty, text.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.:,@=+".contains($0) }) { return text }
         return "'" + text.map { $0 == "'" ? #"'\''"# : "\($0)" }.joined() + "'"

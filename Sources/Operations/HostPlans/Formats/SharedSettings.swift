@@ -9,7 +9,7 @@ package struct SharedSettings: Equatable, Sendable {
     package static let encryptionFile = "kube-apiserver-arg=encryption-provider-config"
     private static let auditLog = "kube-apiserver-arg=audit-log-path"
 
-    /// With their defaults. An empty one depends on other settings.
+    /// The shared settings that take a value, with their defaults. An empty default depends on other settings.
     private static let values = [
         "cluster-cidr": "10.42.0.0/16", "service-cidr": "10.43.0.0/16", "cluster-dns": "",
         "cluster-domain": "cluster.local", "service-node-port-range": "30000-32767", "flannel-backend": "vxlan",
@@ -23,7 +23,7 @@ package struct SharedSettings: Equatable, Sendable {
     private static let arguments = [
         "kube-apiserver-arg", "kube-controller-manager-arg", "kube-scheduler-arg", "kube-cloud-controller-manager-arg",
     ]
-    /// The beginnings of those arguments that belong to one machine, or to Martlet.
+    /// The prefixes of the component arguments that belong to one machine or to Martlet, and so are not shared.
     private static let ownArguments = [
         "advertise-address", "bind-address", "external-hostname", "secure-port", "tls-cert-file",
         "tls-private-key-file",
@@ -34,7 +34,7 @@ package struct SharedSettings: Equatable, Sendable {
     /// of a repeated argument are separated by line feeds.
     package var entries: [String: String] = [:]
 
-    /// Takes the shared ones among all settings.
+    /// Selects the shared settings from all settings of a server.
     package init(_ settings: [String: [String]] = [:]) {
         for (name, elements) in settings.sorted(by: { $0.key < $1.key }) {
             let parts = elements.flatMap { $0.split(separator: ",") }.map(\.trimmed)
@@ -50,7 +50,7 @@ package struct SharedSettings: Equatable, Sendable {
         }
     }
 
-    /// The same as k3s takes them.
+    /// The entries, converted back to the form of k3s' configuration.
     var settings: [String: [String]] {
         var settings: [String: [String]] = [:]
         for (key, value) in entries.sorted(by: { $0.key < $1.key }) {
@@ -77,7 +77,8 @@ package struct SharedSettings: Equatable, Sendable {
 
     static func isList(_ name: String) -> Bool { name == "disable" || name.hasSuffix("-arg") }
 
-    /// The entries here that the cluster has otherwise. A further argument is harmless, unless it encrypts.
+    /// Returns the keys of the entries whose values differ from the cluster's. An additional component argument is
+    /// harmless, unless it configures encryption.
     package func contradictions(with cluster: SharedSettings) -> [String] {
         entries.keys.sorted().filter { key in
             let isFurtherArgument = cluster.entries[key] == nil && Self.arguments.contains(where: key.hasPrefix)
@@ -85,7 +86,8 @@ package struct SharedSettings: Equatable, Sendable {
         }
     }
 
-    /// Such as "service-cidr is 10.96.0.0/16 here, and 10.43.0.0/16 on pi2". It shows no secret.
+    /// Describes a difference without showing a secret, such as "service-cidr is 10.96.0.0/16 here, and 10.43.0.0/16 on
+    /// pi2".
     package func difference(_ key: String, from other: SharedSettings, _ origin: String) -> String {
         func text(_ settings: SharedSettings) -> String {
             let value = settings.value(key)
@@ -130,7 +132,8 @@ extension K3sFacts {
             let earlier = isList && setting.appends ? result[setting.name] ?? [] : []
             result[setting.name] = (earlier + setting.values).distinct
         }
-        // A token's file overrides the token. The setting has the file's content.
+
+        // A token file overrides the token. The setting's value is already the file's content.
         if let secret = result.removeValue(forKey: "agent-token-file") { result[SharedSettings.agentToken] = secret }
         return result.filter { !$0.value.isEmpty }
     }
@@ -149,12 +152,12 @@ extension K3sFacts {
     /// True if k3s creates and manages the key for the Secrets.
     package var encryptsSecrets: Bool { setting(SharedSettings.encryption)?.isOn == true }
 
-    /// Those that `join` or `restore` has given this server.
+    /// The shared settings that `join` or `restore` has given this server.
     package var inheritedShared: SharedSettings { SharedSettings(combined(where: isOfSharedFile)) }
 }
 
 extension ServerRecord {
-    /// The text of a `config.yaml`. A list goes on from that of earlier files.
+    /// Returns the text of a `config.yaml`. Its lists extend those of earlier files.
     static func yaml(_ settings: [String: [String]]) -> String {
         func quoted(_ value: String) -> String { "'" + value.map { $0 == "'" ? "''" : "\($0)" }.joined() + "'" }
         let lines: [String] = settings.sorted { $0.key < $1.key }.map { name, values in

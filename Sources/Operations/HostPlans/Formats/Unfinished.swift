@@ -1,16 +1,17 @@
-/// A command that has begun and not ended. It is the content of `HostFile.unfinished`.
+/// The marker of a command that has begun and not finished. It is the content of `HostFile.unfinished`.
 ///
 /// Plans write it, and only `HostState` reads it.
 package enum Unfinished: Equatable, Sendable {
-    /// SQLite has the data, and the store may be anything.
+    /// SQLite still has the data, and the store may contain anything.
     case importing
-    /// While k3s has the directory of its etcd, that has the data. Afterwards the store has them.
+    /// k3s' etcd has the data as long as its directory exists. Afterwards the store has it.
     case importingEtcd(isShared: Bool)
     /// This member of k3s' etcd is being removed from it.
     case leavingEtcd(member: UInt64)
-    /// As `leaving`, where embedded etcd is the origin or the goal. Once k3s has its directory, that has the data.
+    /// Like `leaving`, with the datastore that gets the data. Embedded etcd has the data as soon as its directory
+    /// exists.
     case returning(K3sDatastore)
-    /// The store is to be given up for an empty one.
+    /// The store is being replaced by an empty one.
     case emptying
     /// The store is new, and may not exist yet.
     case bootstrapping
@@ -18,7 +19,7 @@ package enum Unfinished: Equatable, Sendable {
     case changing
     /// As `changing`, and the user has chosen the store's data over those of a reinstalled k3s.
     case adopting
-    /// All runs, but no trial restore has passed.
+    /// All services run, but no trial restore has passed.
     case trying
     case joining(invitation: String)
     /// The member votes, and `HostFile.inheritance` has the secrets.
@@ -32,7 +33,7 @@ package enum Unfinished: Equatable, Sendable {
     /// The data is with k3s or with the other members, and only the settings are left.
     case left
 
-    /// An unknown text counts as `changing`, which gives nothing up.
+    /// Parses the marker. An unknown marker is read as `changing`, which discards no data.
     package init(text: String) {
         let lines = text.split(whereSeparator: \.isNewline).map { String($0) }
         let detail = lines.count > 1 ? lines[1] : ""

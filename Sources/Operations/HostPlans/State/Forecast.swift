@@ -1,6 +1,6 @@
-/// `join` and `restore` bring the data and the secrets, and then go on as `setup`. They plan that second half
-/// beforehand, on the facts that they expect, so that `--dry-run` shows it and every refusal comes before the first
-/// change.
+/// `join` and `restore` bring the data and the secrets, and then continue with the steps of `setup`. They plan that
+/// second half beforehand, on the facts that they expect, so that `--dry-run` shows it and foreseeable refusals come
+/// before the first change.
 ///
 /// When its turn comes, the second half is planned once more on the real facts, exactly as after an interruption. Only
 /// then are a joining host's secrets known.
@@ -18,6 +18,7 @@ extension HostPlan {
         expected.store = store
         expected.files[.inheritance] = secrets.text
         expected.keys[.inheritance] = secrets.keys
+
         steps.append(.setUp(request, expected: try HostPlan.setup(request, on: expected).steps))
     }
 }

@@ -1,7 +1,7 @@
 /// Who holds this host's cluster, and how far a command has come. All commands and `doctor` decide by it.
 ///
-/// It is the only reader of the unfinished mark. A mark is written before the step that it announces, so the state
-/// compares it with the files to tell on which side of that step the command stopped.
+/// It is the only reader of the marker (`Unfinished`). A marker is written before the step that it announces, so the
+/// state compares it with the files to tell whether the command stopped before or after that step.
 package struct HostState: Equatable, Sendable {
     /// Where the data is, according to the files.
     package enum Holder: Equatable, Sendable {
@@ -20,7 +20,7 @@ package struct HostState: Equatable, Sendable {
         case both(K3sDatastore)
     }
 
-    /// The place of this host's member in its cluster.
+    /// How this host's member relates to its cluster.
     package enum Membership: Equatable, Sendable {
         case noMember
         case alone
@@ -38,7 +38,7 @@ package struct HostState: Equatable, Sendable {
         case changing
         /// As `changing`, and the user has chosen the store's data over that of a reinstalled k3s.
         case adopting
-        /// The store is to be given up for an empty one.
+        /// The store is being replaced by an empty one.
         case emptying
         /// The store is new, and may not exist yet.
         case bootstrapping
@@ -59,7 +59,7 @@ package struct HostState: Equatable, Sendable {
         case leavingEtcd(member: UInt64)
         /// The store still has the data. The datastore is nil unless it was chosen.
         case leaving(to: K3sDatastore?)
-        /// k3s' etcd has the data again, although the mark does not say so yet.
+        /// k3s' etcd has the data again, although the marker does not say so yet.
         case returnedToEtcd
         /// k3s or the other members have the data, and only settings are left.
         case left
@@ -70,7 +70,7 @@ package struct HostState: Equatable, Sendable {
     package let progress: Progress
     /// True if `setup`, `join` or `restore` has written the host's record.
     package let isSetUp: Bool
-    /// True while the data of an etcd is imported whose other servers are about to join.
+    /// True during the import of an etcd whose other servers are about to join.
     let awaitsServers: Bool
 
     init(_ host: HostFacts) {
@@ -97,6 +97,7 @@ package struct HostState: Equatable, Sendable {
         }
         if isSetUp || k3s.isSQLiteBlocked { return .lostStore }
         if host.isK3sAttached, k3s.token != nil { return .lostStore }
+
         return host.k3sOwnDatastore.map { .k3s($0) } ?? .nobody
     }
 

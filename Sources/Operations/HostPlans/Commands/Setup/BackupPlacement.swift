@@ -1,6 +1,6 @@
-/// What the plans record and say about the place of the backups.
+/// What the plans record and say about the backup location.
 extension HostFacts {
-    /// True if backups there die with the store's disk.
+    /// Returns whether backups at the location are lost if the store's disk fails.
     func isOnStoreDisk(_ location: String) -> Bool {
         location == HostPath.localBackups || directories[location]?.isOnStoreDisk == true
     }
@@ -33,6 +33,7 @@ extension HostPlan {
             let risk = host.isOnStoreDisk(location) ? ", and are lost if this host's disk fails" : ""
             tell("backups", "go to \(location) from now on\(risk)")
         }
+
         guard !file.meantLocation.isEmpty else { return }
         let command = "martletctl setup --backup-to \(Settings.shellWord(file.meantLocation))"
         tell("warning", "the backups were meant for \(file.meantLocation). When this host can write there: \(command)")
@@ -40,11 +41,13 @@ extension HostPlan {
 }
 
 extension HostGoal {
-    /// Notes what `doctor` needs to see that backups which were meant for another disk land on the host's own disk.
+    /// Records the backup location, its mount point and the intended location. With them, the doctor notices backups
+    /// that go to the host's own disk by mistake.
     func noteBackups(in record: inout HostRecord) {
         let before = host.record?.backupLocation == location ? host.record : nil
         record.backupLocation = location
         record.backupMount = host.directories[location].flatMap(\.mountPoint) ?? before?.backupMount ?? ""
+
         guard request.backupLocation == nil else { return }
         let inherited = situation.isInherited ? host.recoveryFile(.inheritance)?.meantLocation : nil
         record.meantLocation = inherited ?? before?.meantLocation ?? ""
@@ -54,7 +57,8 @@ extension HostGoal {
         "to \(location)" + (host.isOnStoreDisk(location) ? ", which is on the store's own disk" : "")
     }
 
-    /// Each host has its own settings for backups and messages.
+    /// The advice to repeat the flags on the other servers, because each has its own settings for backups and
+    /// notifications.
     var adviceForOtherHosts: [String] {
         let others = situation.keepsStore ? host.store?.otherServers.map(\.title) ?? [] : []
         // The URLs are secrets.
@@ -63,6 +67,7 @@ extension HostGoal {
             request.notifyURL.map { $0.isEmpty ? "--notify ''" : "--notify URL" },
         ].compactMap { $0 }
         guard !others.isEmpty, !flags.isEmpty else { return [] }
+
         let command = "martletctl setup \(flags.joined(separator: " "))"
         return [
             "The other hosts need this too. Unless they have it, run on \(others.joined(separator: " and ")): \(command)"

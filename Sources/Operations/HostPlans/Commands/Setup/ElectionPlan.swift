@@ -20,7 +20,7 @@ package struct ElectionPlan {
 
     /// - Parameters:
     ///   - servers: The names of the other servers.
-    ///   - records: Theirs, as far as they exist; nil if the store cannot be read now.
+    ///   - records: The servers' saved settings, as far as they exist; nil if the store cannot be read now.
     ///   - inviter: The timers of the server that has invited this one.
     package init(
         _ choice: Elections.Choice?, beside servers: [String], records: [ServerRecord]?, inviter: Elections? = nil,
@@ -29,6 +29,7 @@ package struct ElectionPlan {
         let versions: [String] = [host.k3s.version] + (records ?? []).map(\.release)
         // A k3s that is not installed yet gets the cluster's version.
         let respectsHolder: Bool = versions.lazy.compactMap(Elections.respectsHolder).first ?? false
+
         let own: Elections = host.elections
         // k3s has not run on a server without a record. It has the timers with which it was invited.
         let assumed: Elections = inviter ?? (own.timers.contains(.patient) ? own : Elections())
@@ -38,7 +39,10 @@ package struct ElectionPlan {
                 name: name, elections: record?.elections ?? assumed,
                 respectsHolder: record.flatMap { Elections.respectsHolder($0.release) } ?? respectsHolder)
         }
+
         (self.choice, self.host, self.respectsHolder) = (choice, host, respectsHolder)
+
+        // Move as far towards the goal as is safe. If the other servers' timers are unknown, keep the present ones.
         let present: Elections.Timers = managed.first.map { own.timers[$0] } ?? .kubernetes
         let stages: [Elections.Timers] = records == nil && inviter == nil ? [] : [goal, .transitional]
         stage = stages.first { rivals(of: elections(at: $0), among: managed).isEmpty } ?? present
@@ -71,7 +75,8 @@ package struct ElectionPlan {
     /// The servers that could lead at the same time as this one, with its present timers.
     package var presentRivals: [String] { rivals(of: host.elections, among: Array(Elections.components.indices)) }
 
-    /// The same after the plan. Only timers that the user has set can cause that.
+    /// The servers that could lead at the same time as this one after the plan. Only the user's own timers can cause
+    /// that.
     var rivals: [String] { rivals(of: elections(at: stage), among: Array(Elections.components.indices)) }
 
     /// True if the user has set the timers of all components.
@@ -86,6 +91,7 @@ package struct ElectionPlan {
     /// The content of `HostFile.k3sElections`; nil if the host needs none.
     var fileText: String? {
         guard stage != .kubernetes, !managed.isEmpty else { return nil }
+
         let arguments: [String] = stage == .patient ? stage.arguments : [stage.arguments[0]]
         let lists: [String] = managed.map {
             Elections.components[$0] + "+:\n" + arguments.map { "  - \($0)\n" }.joined()
@@ -102,7 +108,7 @@ package struct ElectionPlan {
             + "CATTLE_ELECTION_RENEW_DEADLINE=\(timers.deadline)s CATTLE_ELECTION_RETRY_PERIOD=\(timers.retry)s\n"
     }
 
-    /// The plan's words for a change.
+    /// The lines that describe a change of the timers in the plan.
     var summary: [Line] {
         guard fileText != host.files[.k3sElections] else { return [] }
         let text: String =

@@ -1,8 +1,8 @@
-/// What a host shall have after `setup`, and for each part the steps that it still lacks.
+/// The configuration that a host should have after `setup`, and for each part the steps that are still needed.
 struct HostGoal {
     /// What k3s gets from this host.
     enum Service {
-        /// The store has another API server.
+        /// The store serves an API server other than k3s.
         case nothing
         /// A single server, which needs no elections.
         case single(keepsLeasesInMemory: Bool)
@@ -12,7 +12,7 @@ struct HostGoal {
 
     /// The flags of this command, completed by those of an interrupted one.
     let request: SetupRequest
-    /// The flags of this command alone. The others were tried when they were given.
+    /// The flags of this command alone. The saved flags were tested when they were first given.
     let given: SetupRequest
     let host: HostFacts
     let state: HostState
@@ -32,31 +32,37 @@ struct HostGoal {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try Self.checkURLs(of: given)
+
         let state = host.state
         var request = given.completed(by: SetupRequest(savedOn: host))
         let situation = try HostSituation(request, on: host)
         let inherited = situation.isInherited ? host.recoveryFile(.inheritance) : request.key
         request.isGrowing = given.isGrowing || situation == .restored && inherited?.hadOtherMembers == true
         let secrets = try Secrets(request, inherited: inherited, situation: situation, on: host)
+
         let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
         if hasOthers, host.store?.isEnrolled != true {
             throw PlanRefusal(
                 "this member belongs to a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
         }
+
         // The servers that have left etcd are about to join, so the Leases stay on disk.
         let hasShrunk = situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk || state.awaitsServers
         let awaitsOthers = hasShrunk && request.address.map(MemberURL.isLoopback) != true
         var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers || awaitsOthers, on: host)
         member.claim(inherited?.settings ?? Settings())
+
         let location =
             request.backupLocation ?? inherited?.settings[Settings.location] ?? host.settings[Settings.location]
             ?? HostPath.localBackups
         member.backUp(to: location, for: secrets.recipients)
+
         var recovery = secrets.file
         recovery.settings = member.effective.shared
         for path in Settings.attachments.compactMap({ recovery.settings[$0] }) {
             recovery.attachments[path] = inherited?.attachments[path] ?? host.attachments[path]
         }
+
         let transfer = Self.transfer(inherited, situation, on: host)
         // `join` and `restore` have checked that before their first step.
         if !situation.isInherited, !request.keepsK3sSettings { try transfer?.check() }
@@ -64,6 +70,7 @@ struct HostGoal {
         let all = host.k3s.handMadeShared.entries.merging(k3sSettings.entries) { $1 }
         recovery.k3sSettings = all.filter { K3sFacts.sharedNames.contains($0.key) }
         if let path = all[SharedSettings.encryptionFile] { recovery.attachments[path] = host.attachments[path] }
+
         elections = try Self.elections(request, inherited, situation, isShared: member.address != nil, on: host)
         self.transfer = transfer
         self.k3sSettings = k3sSettings
@@ -75,6 +82,7 @@ struct HostGoal {
         self.member = member
         self.location = location
         self.recovery = recovery
+
         if Self.hasOtherAPIServer(situation, on: host) {
             service = .nothing
         } else {
@@ -102,6 +110,7 @@ struct HostGoal {
         guard given != nil || request.electionTimers == nil else {
             throw PlanRefusal("--election-timers takes patient or kubernetes")
         }
+
         let servers: [String] = situation.keepsStore ? host.store?.otherServers.map(\.name) ?? [] : []
         let inviter: Elections? = situation == .joined ? inherited?.elections ?? Elections() : nil
         var choice: Elections.Choice? = host.record?.electionTimers
@@ -109,6 +118,7 @@ struct HostGoal {
         if situation == .restored { choice = inherited?.elections?.choice ?? choice }
         let wasShared: Bool = host.settings[Settings.peerURL].flatMap(MemberURL.host).map(MemberURL.isLoopback) == false
         if isShared, !wasShared, servers.isEmpty, !situation.isInherited { choice = choice ?? .patient }
+
         let records: [ServerRecord]? = servers.isEmpty ? [] : host.store?.contents?.servers
         return ElectionPlan(given ?? choice, beside: servers, records: records, inviter: inviter, on: host)
     }
@@ -122,6 +132,7 @@ struct HostGoal {
     private func check() throws(PlanRefusal) {
         if isNewLocation { try host.checkLocation(location) }
         try host.checkPorts()
+
         if situation == .onSQLite { try host.checkSQLiteLibrary() }
         if situation == .onEtcd {
             let settings = member.effective
@@ -129,6 +140,7 @@ struct HostGoal {
                 settings.hasBucket ? .checkBucket(settings.shared, mayFail: false) : .tryDirectory(location)
             try host.checkImportOfEtcd(request, probes: (newAttachments.isEmpty ? [trial] : []) + testMessage)
         }
+
         if situation.keepsStore, host.hasK3sOwnData, recovery.k3sToken.isEmpty,
             host.store?.contents?.hasK3sData != false
         {
@@ -139,7 +151,7 @@ struct HostGoal {
     var servesK3s: Bool { if case .nothing = service { false } else { true } }
     var isOneOfSeveral: Bool { if case .shared = service { true } else { false } }
     var keepsLeasesInMemory: Bool { if case .single(true) = service { true } else { false } }
-    /// True until the store has noted that its data come from k3s' etcd.
+    /// True during an import of k3s' etcd, until the store has recorded that origin.
     var takesEtcd: Bool { situation == .onEtcd || situation == .interrupted && state.progress == .importedEtcd }
     var isNewLocation: Bool { location != host.record?.backupLocation || given.backupLocation != nil }
 
@@ -196,15 +208,17 @@ struct HostGoal {
         return keepsLeasesInMemory ? [.k3sOneServer, .k3sVolatile] : [.k3sOneServer]
     }
 
-    /// Once k3s has the token in its directory, the token's file would only undo a rotation.
+    /// Returns the steps that write k3s' drop-in and token file. The token file is removed once k3s has the token in
+    /// its own directory, because it would undo a rotation.
     func tokenSteps(keepingDirectory: Bool) -> [Step] {
-        // Such a k3s does not get as far as SQLite, whose block has the remedy in its error.
+        // A k3s that asks for etcd never opens SQLite, whose block shows the remedy. So the drop-in logs the remedy.
         let remedy =
             "ExecStartPre=-/bin/sh -c '[ -e \"\(host.layout.path(.k3sTLS))\" ] || echo k3s has lost its settings for "
             + "Martlet, which has its data. Run: martletctl setup'\n"
         let timers: String = isOneOfSeveral ? elections.variables : ""
         let unit = HostFile.k3sDropIn.fixedText + (host.k3s.asksForEtcd ? remedy : "") + timers
         let dropIn = servesK3s ? host.writing(.k3sDropIn, unit) : []
+
         let isNeeded = servesK3s && (host.k3s.token == nil || !keepingDirectory) && !recovery.k3sToken.isEmpty
         let text = Settings(["K3S_TOKEN": recovery.k3sToken]).text
         return dropIn + (isNeeded ? host.writing(.k3sToken, text) : host.removing([.k3sToken]))
@@ -214,6 +228,7 @@ struct HostGoal {
     private var k3sSharedSteps: [Step] {
         var lacking = servesK3s ? k3sSettings.settings : [:]
         guard !lacking.isEmpty else { return host.removing([.k3sShared, .k3sAgentToken]) }
+
         let secret = lacking.removeValue(forKey: SharedSettings.agentToken)
         if secret != nil { lacking["agent-token-file"] = [HostFile.k3sAgentToken.rawValue] }
         let head =
@@ -222,7 +237,7 @@ struct HostGoal {
             + host.writing(.k3sShared, head + ServerRecord.yaml(lacking))
     }
 
-    /// The record that this host is to follow; nil if it has its settings already.
+    /// Returns the saved server settings that this host should get; nil if it has its settings already.
     private static func transfer(_ inherited: RecoveryFile?, _ situation: HostSituation, on host: HostFacts)
         -> ServerTransfer?
     {
@@ -243,6 +258,7 @@ struct HostGoal {
         if transfer == nil {
             wanted.entries.merge(SharedSettings(inherited?.k3sSettings.mapValues { [$0] } ?? [:]).entries) { $1 }
         }
+
         // A list of networks that k3s gets twice would stop it. A contradiction stays in sight of the doctor.
         let own = host.k3s.handMadeShared.entries
         let isSettled = request.keepsK3sSettings || transfer != nil || situation == .joined

@@ -8,19 +8,21 @@ enum HostSituation: Equatable {
     case onEtcd
     /// The store has the data, and the services run with the settings of their files.
     case settled
-    /// The store has the data, but a command has not ended.
+    /// The store has the data, but a command has not finished.
     case interrupted
-    /// The store has the data, and a cluster that k3s has made since gives way.
+    /// The store has the data, and it replaces a cluster that k3s has created since.
     case reinstalled
     /// `join` has brought the data and the secrets.
     case joined
-    /// `restore` has brought them.
+    /// `restore` has brought the data and the secrets.
     case restored
 
-    /// Throws if a cluster would be given up without the user's word, or if data is missing.
+    /// Throws if a cluster would be abandoned without the user's consent, or if data is missing.
     init(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) {
         let state = host.state
         let ofK3s: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty
+
+        // The order matters: `--afresh` overrides all the cases that follow it.
         switch state.progress {
         case .leavingEtcd, .returnedToEtcd: throw HostFacts.refusalOfInterruptedLeave
         case .joining where request.startsAfresh == true: self = ofK3s
@@ -46,7 +48,7 @@ enum HostSituation: Equatable {
         }
     }
 
-    /// True if the store's present data stay.
+    /// True if the store keeps its present data.
     var keepsStore: Bool { self != .empty && !isImport }
     var isImport: Bool { self == .onSQLite || self == .onEtcd }
     var isInherited: Bool { self == .joined || self == .restored }
@@ -81,7 +83,8 @@ enum HostSituation: Equatable {
             return importing(datastore)
         case .detachedStore where request.startsAfresh == false: return kept
         case .detachedStore:
-            // The uninstaller of k3s takes Martlet's files in /etc/rancher with it.
+            // k3s' uninstaller removes Martlet's files in /etc/rancher, so only the store or the record shows an
+            // earlier k3s.
             let wasAttached = host.store?.contents?.hasK3sData ?? (host.record?.k3sToken.isEmpty == false)
             if !wasAttached { try host.checkK3sDataIsFound() }
             if wasAttached, state.membership == .alone { throw host.refusalOfRemovedK3s }
@@ -91,7 +94,8 @@ enum HostSituation: Equatable {
 }
 
 extension HostFacts {
-    /// A k3s that runs on the store has not been reinstalled. So a repeated --afresh gives nothing up.
+    /// False for a k3s that runs on the store, and so has not been reinstalled. A repeated `--afresh` then discards
+    /// nothing.
     fileprivate var canStartAfresh: Bool { state.holder != .store || !isK3sAttached }
 
     fileprivate var refusalAfterLeavingEtcd: PlanRefusal {
@@ -126,6 +130,7 @@ extension HostFacts {
                 "k3s serves the cluster \(served.prefix(8)), but \(layout.sqlite) has \(titleOfK3sData), so its data "
                     + "is elsewhere. \(remedy)")
         }
+
         guard installed.contains(.k3s), k3s.hasRun || k3s.token != nil else { return }
         throw PlanRefusal(
             "k3s has run on this host, but its data is not in \(layout.sqlite). \(remedy). --afresh creates an empty "
@@ -135,6 +140,7 @@ extension HostFacts {
     fileprivate func refusalOfTwoClusters(isAlone: Bool) -> PlanRefusal {
         let situation = "k3s has \(titleOfK3sData) in \(k3sDatastoreName), and the store has \(titleOfStore)"
         let toStore = "--no-afresh gives k3s the store's data, and moves k3s' own data aside"
+
         // The same UID means that SQLite is a copy of long ago.
         guard isAlone, k3s.cluster?.uid == nil || k3s.cluster?.uid != store?.cluster?.uid else {
             var refusal = PlanRefusal("\(situation). \(toStore)" + (isAlone ? ". --afresh does the opposite" : ""))
@@ -143,6 +149,7 @@ extension HostFacts {
                 startsAfresh: false)
             return refusal
         }
+
         var refusal = PlanRefusal(
             "\(situation). --afresh imports k3s' data, and moves the store's data aside. \(toStore)")
         refusal.offer = PlanRefusal.Offer(

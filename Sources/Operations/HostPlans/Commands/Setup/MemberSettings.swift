@@ -13,7 +13,7 @@ struct MemberSettings {
     private(set) var own: Settings
     let metrics: MetricsPort?
     private let host: HostFacts
-    /// The directory to which `HostPath.data` is a link, or will be.
+    /// The present or planned target of `HostPath.data`, if that is a symlink.
     private var storeTarget: String?
     /// The names that no hand-made file may set any longer.
     private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name, Settings.storeOnly]
@@ -26,19 +26,23 @@ struct MemberSettings {
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) }) else {
             throw PlanRefusal("a member's name may contain only letters, digits, dots and dashes: give one with --name")
         }
+
         address = try Self.address(request.address, isShared: isShared, on: host)
         metrics = isStoreOnly ? nil : MetricsPort(on: host)
+
         own = host.ownSettings
         own[MetricsPort.setting] = metrics.map { _ in MetricsPort.memberURL }
         own[Settings.name] = name
         own[Settings.storeOnly] = isStoreOnly ? address : nil
+
         let listened = address.map { $0.contains(":") ? "::" : "0.0.0.0" } ?? "localhost"
         own["ETCD_LISTEN_CLIENT_URLS"] = MemberURL.make(listened, port: 2379) + "," + HostPath.socket
         own["ETCD_ADVERTISE_CLIENT_URLS"] = MemberURL.make(address ?? "localhost", port: 2379)
         own["ETCD_LISTEN_PEER_URLS"] = MemberURL.make(listened, port: 2380)
         own[Settings.peerURL] = peerURL
+
         own.values = own.values.filter { Settings.clusterTimers[$0.key] != $0.value }
-        // One hand-made timer might not suit the other.
+        // If the user has set one of the two timers, the commands' value for the other might not suit it.
         let hasOwnTimers = host.handMade.contains { file in
             Settings.clusterTimers.keys.contains { file.settings[$0] != nil }
         }
@@ -66,7 +70,7 @@ struct MemberSettings {
         own = Self.backupDefaults.overridden(by: own)
     }
 
-    /// For a member whose backups' settings are yet to come.
+    /// Removes the backup settings of a member that joins. A server gets those of its new cluster later.
     mutating func forgetBackups() {
         claimed += [Settings.location, Settings.recipients, "ETCD_BACKUP_CHANGES_INTERVAL"]
         own.values = own.values.filter { !$0.key.hasPrefix("ETCD_BACKUP_") }
@@ -82,6 +86,7 @@ struct MemberSettings {
                     + "\(HostPath.data) a symlink to an empty directory there, outside of k3s' own")
             return []
         }
+
         storeTarget = directory
         plan.tell("store", "keep its data in \(directory), on the disk of k3s' data")
         return [.placeStore(directory)]
@@ -89,7 +94,7 @@ struct MemberSettings {
 
     private var dropIn: String {
         let directories = [storeTarget, host.layout.log].compactMap { $0 }.filter { !$0.isEmpty }
-        // systemd refuses a link as a state directory.
+        // systemd refuses a symlink as a state directory.
         let link = storeTarget == nil ? "" : "StateDirectory=\n"
         let mounts = directories.map { "RequiresMountsFor=\(Settings.quoted($0))\n" }.joined()
         let needs = mounts + (metrics == nil ? "" : "Wants=\(Unit.metricsSocket.rawValue)\n")
@@ -102,7 +107,8 @@ struct MemberSettings {
             .filter { !$0.names.isEmpty }
     }
 
-    /// Empty if nothing changes. A value is in the new file before it leaves the old.
+    /// The steps that write the settings; empty if nothing changes. A value is written to the new file before it is
+    /// commented out in the old one.
     var steps: [Step] {
         let head = "# Written by martletctl. Put your own settings into /etc/default/martlet, which overrides these.\n"
         return host.writing(.settings, head + own.text) + host.writing(.dropIn, dropIn) + metricsSteps
@@ -111,12 +117,14 @@ struct MemberSettings {
 
     private var metricsSteps: [Step] {
         guard let metrics else { return host.removingMetricsPort }
-        // systemd keeps the sockets of a unit that runs, and the member's next start opens the new ones.
+        // systemd keeps the sockets of a running unit, so a changed unit is stopped. The member's next start opens the
+        // new sockets.
         let writing: [Step] = host.writing(.metricsSocket, metrics.socketUnit)
         return host.writing(.metricsProxy, MetricsPort.proxyUnit)
             + (writing.isEmpty ? [] : host.stopping([.metricsSocket]) + writing)
     }
 
+    /// Returns the address for the other members, or nil if the member listens only on loopback.
     private static func address(_ given: String?, isShared: Bool, on host: HostFacts) throws(PlanRefusal) -> String? {
         if let given {
             if MemberURL.isLoopback(given) {
@@ -124,6 +132,7 @@ struct MemberSettings {
                 throw PlanRefusal(
                     "the other members cannot connect to \(given): give --address an address that they can reach")
             }
+
             let isName = !given.isEmpty && given.allSatisfy { $0.isLetter || $0.isNumber || "-.:".contains($0) }
             guard isName, host.mayHave(given) else {
                 throw PlanRefusal(
@@ -131,6 +140,7 @@ struct MemberSettings {
             }
             return given
         }
+
         let before = host.settings[Settings.peerURL].flatMap(MemberURL.host).flatMap {
             MemberURL.isLoopback($0) ? nil : $0
         }
@@ -143,8 +153,9 @@ struct MemberSettings {
     }
 }
 
+/// These helpers return only the steps that would change something on this host.
 extension HostFacts {
-    /// The step that gives a file this content; none if it has that.
+    /// Returns the step that gives a file this content, unless the file has it already.
     func writing(_ file: HostFile, _ text: String) -> [Step] { files[file] == text ? [] : [.write(file, text)] }
 
     func removing(_ some: [HostFile]) -> [Step] { some.filter { files[$0] != nil }.map { .remove($0) } }

@@ -9,7 +9,7 @@ package struct MetricsPort {
     static let memberURL = "unix://" + socketPath
     private static let socketPath = "/run/martlet/metrics.sock"
 
-    /// Nil on a host without a network.
+    /// The node's address; nil on a host without a network.
     private let address: String?
 
     /// Nil unless k3s' etcd has exposed its metrics, or would. The user's own metrics URLs win.

@@ -1,5 +1,4 @@
-/// The plan of `setup` for a host with a new address whose member reaches no majority, and the questions of whose disk
-/// and address this is.
+/// The plan of `setup` for a member that reaches no majority, because its own or its peers' addresses have changed.
 extension HostPlan {
     /// Nil unless the member has to find the others before anything else can be done.
     static func move(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan? {
@@ -11,8 +10,10 @@ extension HostPlan {
             }
             return nil
         }
+
         let moved = try movedMembers(request.movedMembers, among: store.others)
         guard !store.hasQuorum else { return nil }
+
         try host.checkHandMadeSettings()
         var member = try MemberSettings(request, isShared: true, isStoreOnly: host.isStoreOnly, on: host)
         let recorded = store.own.flatMap { MemberURL.host(of: $0.peerURL) }.flatMap {
@@ -27,6 +28,7 @@ extension HostPlan {
         let address = member.address ?? ""
         if hasMoved { plan.tell("store", "this host has the new address \(address), and reaches no majority") }
         plan.tell("store", "start it as \(member.name) at \(address), and look for the other members")
+
         let all = store.others.map { "\($0.name.isEmpty ? "NAME" : $0.name)=ADDRESS" }.joined(separator: ",")
         var advice =
             "This host is ready at \(address), and its member keeps looking for its peers. If the router has given the "
@@ -37,12 +39,14 @@ extension HostPlan {
         if let container = store.others.first(where: \.isContainer) {
             advice += ". If the machine of \(container.title) has moved, recreate its container with the new address"
         }
+
         var rest = request
         rest.movedMembers = []
-        // The member's settings keep only the name and the address.
+        // The member's settings keep only the name and the address, so the user must repeat any other flags.
         var unused = request
         (unused.name, unused.address) = (nil, nil)
         if unused.savedText != nil { advice += ". Afterwards, run here: \(unused.command)" }
+
         // Nothing is undone, because the old address is gone, and the other hosts need this member to find them.
         plan.steps =
             member.steps + host.enabling(.martlet) + [.findMembers(advice: advice), .setUp(rest, expected: [])]
@@ -60,11 +64,13 @@ extension HostPlan {
                 words[1].allSatisfy({ $0.isLetter || $0.isNumber || "-.:".contains($0) }),
                 words[1].count(where: { $0 == ":" }) != 1
             else { throw PlanRefusal("--moved takes each member's name and new address, such as store-1=10.0.0.21") }
+
             // After a power cut, the store's file may not have the name of a new member yet.
             guard let other = others.first(where: { $0.name == words[0] }) ?? others.first(where: \.name.isEmpty) else {
                 let names = others.map(\.title).joined(separator: ", ")
                 throw PlanRefusal("--moved: no other member is named \(words[0]); the others are: \(names)")
             }
+
             let port: Int = other.isStoreOnly ? MemberURL.port(of: other.peerURL) : 2380
             parts.append("\(words[0])=\(MemberURL.make(words[1], port: port))")
         }

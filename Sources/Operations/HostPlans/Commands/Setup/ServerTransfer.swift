@@ -1,21 +1,23 @@
-/// Gives this host what another server's record has. It overwrites no file, and installs no program.
+/// Gives this host the settings and files in a server's record. It overwrites no file, and installs no binary.
 struct ServerTransfer {
     private static let directories = "/etc/martlet/servers/"
 
     let record: ServerRecord
     let host: HostFacts
-    /// False for a server beside others. It would apply their manifests too, and prune what its own copies lack.
+    /// False for a server that joins others. With copies of their manifests, it would prune the objects that its copies
+    /// lack.
     let takesManifests: Bool
 
-    /// Throws if the host has the shared settings otherwise.
+    /// Throws if the host's shared settings or policy files differ from the cluster's.
     func check() throws(PlanRefusal) {
         let (own, cluster) = (host.k3s.handMadeShared, record.shared)
-        // An outline has no secret.
+        // An outline contains no tokens, so the agent token cannot be compared with it.
         let keys = own.contradictions(with: cluster).filter {
             $0 != SharedSettings.agentToken || !record.tokens.isEmpty
         }
         var problems = keys.map { own.difference($0, from: cluster, "in the cluster") }
         problems += differing.filter { $0.role == .policy }.map { "\($0.path) differs from the cluster's" }
+
         guard !problems.isEmpty else { return }
         throw PlanRefusal(
             "all servers must share these k3s settings:" + problems.map { "\n  " + $0 }.joined()
@@ -26,9 +28,11 @@ struct ServerTransfer {
         var lacking = record.shared
         lacking.entries = lacking.entries.filter { host.k3s.handMadeShared.entries[$0.key] == nil }
         if !lacking.entries.isEmpty { plan.tell("k3s", "give it the cluster's settings: \(lacking.summary)") }
+
         for file in missing { plan.tell("file", "write \(file.path(on: host.layout))") }
         for file in differing where file.role != .manifest { plan.tell("file", "keep \(file.path), which differs") }
         for path in record.leftOut { plan.tell("warning", "the backups lack \(path)") }
+
         if !takesManifests, !ownManifests.isEmpty {
             let names = ownManifests.joined(separator: ", ")
             plan.tell("k3s", "move its manifests aside, because it would apply them to the cluster: \(names)")
@@ -42,11 +46,14 @@ struct ServerTransfer {
     var steps: [Step] {
         var steps: [Step] = takesManifests || ownManifests.isEmpty ? [] : [.moveAsideManifests(ownManifests)]
         let paths = missing.map { $0.path(on: host.layout) }
-        // k3s leaves the mode of a directory that exists, and these hold its keys.
+
+        // These directories will hold k3s' keys, and k3s does not change the mode of an existing one. So they are
+        // created private.
         let secret = K3sServerFiles.ofCluster.map { "\(host.layout.k3sServer)/\($0)" }.filter { directory in
             paths.contains { $0.hasPrefix(directory + "/") }
         }
         steps += (secret + (missing.isEmpty ? [] : record.passedDirectories)).map { .makeDirectory($0) }
+
         steps += zip(missing, paths).compactMap { file, path in file.content.map { .install(path: path, $0) } }
         return steps + directorySteps + (record.shared.auditDirectory.map { [.makeDirectory($0)] } ?? [])
     }
@@ -55,16 +62,18 @@ struct ServerTransfer {
 
     /// What the user must know afterwards.
     var advice: [Line] {
-        // Beside a datastore's endpoint, k3s ignores those for its embedded etcd.
+        // With a datastore endpoint, k3s ignores the settings for its embedded etcd.
         let effective = record.machineSettings.filter { name, values in
             !["cluster-init", "server"].contains(name) && !name.hasPrefix("etcd-") && lacks(name, values)
         }
+
         let names = effective.keys.sorted().joined(separator: ", ")
         let own = "was not given these settings of \(record.name): \(names). They are in \(directory)/config.yaml"
         return (names.isEmpty ? [] : [Line("k3s", own)]) + (versionAdvice.map { [Line("k3s", $0)] } ?? [])
     }
 
-    /// A setting of one machine may have another value here. Each argument for a component counts as one setting.
+    /// Returns whether this host lacks a machine-specific setting, whatever its value. Each argument of a component
+    /// counts as one setting.
     private func lacks(_ name: String, _ values: [String]) -> Bool {
         let own = host.k3s.list(name)
         guard name.hasSuffix("-arg") else { return own.isEmpty }
@@ -72,12 +81,13 @@ struct ServerTransfer {
         return !values.map(flag).allSatisfy(own.map(flag).contains)
     }
 
-    /// The name tells the records of one server apart, so no directory is written twice.
+    /// The directory for the files that are not installed. Its name contains the record's checksum, so that two records
+    /// never share one.
     var directory: String {
         Self.directories + record.name.filter { $0 != "/" } + "-" + ServerRecord.File.checksum(Array(record.text.utf8))
     }
 
-    /// The manifests that k3s would apply otherwise than at the time of the record.
+    /// The manifests that were changed or added since the record was saved.
     var changedManifests: [String] {
         let recorded = record.files.filter { $0.role == .manifest }.map(\.path)
         let further = host.k3s.manifests.filter {
@@ -93,6 +103,7 @@ struct ServerTransfer {
         }
     }
 
+    /// The files that this host should have, and lacks.
     var missing: [ServerRecord.File] {
         record.files.filter { file in
             let isWanted = file.role != .machine && (file.role != .manifest || takesManifests || file.isSkip)
@@ -117,6 +128,7 @@ struct ServerTransfer {
     private var versionAdvice: String? {
         let version = record.release.dropFirst().prefix { $0.isNumber || $0 == "." }
         guard !version.isEmpty, version != host.k3s.version else { return nil }
+
         let install = "INSTALL_K3S_VERSION=\(record.release)"
         return host.installed.contains(.k3s)
             ? "is \(host.k3s.version) here, and \(version) in the cluster. Its installer takes \(install)"

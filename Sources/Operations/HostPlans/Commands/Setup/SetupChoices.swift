@@ -1,7 +1,7 @@
 /// The arguments of `setup`. Nil keeps what the host has.
 package struct SetupRequest: Equatable, Sendable {
     package var backupLocation: String?
-    /// An empty URL turns the messages off.
+    /// An empty URL turns notifications off.
     package var notifyURL: String?
     package var heartbeatURL: String?
     package var name: String?
@@ -10,13 +10,13 @@ package struct SetupRequest: Equatable, Sendable {
     package var electionTimers: String?
     /// The new addresses of other members, each as NAME=ADDRESS.
     package var movedMembers: [String] = []
-    /// `--key`.
+    /// The recovery file that `--key` names.
     package var key: RecoveryFile?
     /// The file from which `key` was read.
     package var keyPath: String?
-    /// Whether to give up the store's data for k3s' present ones.
+    /// True to replace the store's data by k3s' own (`--afresh`), and false for the opposite (`--no-afresh`).
     package var startsAfresh: Bool?
-    /// True if this host's settings of k3s count where they differ from the cluster's.
+    /// True if this host keeps its k3s settings where they differ from the cluster's.
     package var keepsK3sSettings = false
     /// True if other hosts are to join.
     package var isGrowing = false
@@ -54,10 +54,12 @@ struct Secrets {
                 "the backups are encrypted for a key that this host lacks, and that key stays in use. Give its file, "
                     + "or the recovery file of another member, with --key FILE")
         }
+
         let token = Self.token(inherited: inherited, situation: situation, on: host)
         try host.checkHandMadeToken(against: token)
         file.k3sToken = token
         file.earlierK3sTokens = known.flatMap(\.k3sTokens).distinct.filter { $0 != token }
+
         func url(_ given: String?, _ inherited: String?, _ own: String?) -> String {
             given ?? [inherited, own].compactMap { $0 }.first { !$0.isEmpty } ?? ""
         }
@@ -65,10 +67,13 @@ struct Secrets {
         file.heartbeatURL = url(request.heartbeatURL, inherited?.heartbeatURL, host.record?.heartbeatURL)
     }
 
-    /// Empty if the store's data have a token that nobody here knows.
+    /// Returns the token that k3s should use. It is empty if the store's data needs a token that this host does not
+    /// know.
     private static func token(inherited: RecoveryFile?, situation: HostSituation, on host: HostFacts) -> String {
         let handMade = host.k3s.handMadeSecret
         let recorded = host.record?.k3sToken
+
+        // The candidates are in order of preference.
         let candidates: [String?]
         switch situation {
         case .onSQLite, .onEtcd: candidates = [host.k3s.token, handMade]
@@ -82,7 +87,7 @@ struct Secrets {
             ]
         case .settled, .interrupted, .reinstalled:
             let mayHaveData = host.store?.contents.map { $0.hasK3sData || $0.hasKubernetesData } ?? (host.store != nil)
-            // After a rotation on another server, the token in k3s' directory no longer fits.
+            // After a rotation on another server, the token in k3s' directory no longer decrypts the data.
             candidates = [
                 host.store?.contents?.fittingK3sTokens.first, mayHaveData ? nil : handMade,
                 host.hasK3sOwnData ? nil : host.k3s.token, recorded, inherited?.k3sToken,

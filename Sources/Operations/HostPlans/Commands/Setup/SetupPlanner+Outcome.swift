@@ -9,6 +9,7 @@ extension SetupPlanner {
         let leases = goal.keepsLeasesInMemory ? "; Leases in memory" : ""
         let store = "\(isImport ? "imported" : "serves"); closed to other users; starts at boot\(leases)"
         var steps: [Step] = [.checkClosed, .report(Line("store", store))]
+
         if runsK3s {
             let isStopped = !restartsK3s && !host.running.contains(.k3s)
             let state = restartsK3s ? "restarted" : isStopped ? "started" : "runs"
@@ -24,7 +25,9 @@ extension SetupPlanner {
             let later = "once it runs, repeat `martletctl setup`, which removes etcd's finalizers from the Nodes"
             if goal.takesEtcd { steps.append(.report(Line("k3s", later))) }
         }
+
         if goal.servesK3s, host.installed.contains(.k3s) { steps.append(.recordServer) }
+
         steps += goal.transfer?.advice.map { .report($0) } ?? []
         if goal.isOneOfSeveral, hasChanges { steps += goal.elections.advice.map { .report($0) } }
         if goal.leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
@@ -34,19 +37,21 @@ extension SetupPlanner {
     private func backupChecks(hasChanges: Bool) -> [Step] {
         let settings = goal.member.effective
         let leftovers = host.removing([.inheritance, .invitation])
-        // An outage of the location must not keep a cluster from growing, or from coming back.
+        // An outage of the backup location must not keep a cluster from growing or from being restored. So only a plain
+        // `setup` runs the trial restore.
         guard goal.situation.isInherited || goal.request.isGrowing else {
             return (hasChanges ? [.mark(.trying)] : []) + leftovers + [.trialRestore(settings.shared), .mark(nil)]
         }
-        // A bucket's keys are secrets, which a host that joins gets only with the data.
+
+        // A joining host gets a bucket's credentials only with the data, so it could not test the bucket earlier.
         let isUntried = goal.situation.isInherited && settings.hasBucket
         return [.mark(nil)] + leftovers + (isUntried ? [.checkBucket(settings.shared, mayFail: true)] : [])
     }
 
-    // MARK: The words
+    // MARK: The summary and the advice
 
     private var advice: [String] {
-        // A host that joins gets the file of the host that has invited it.
+        // A joining host gets the recovery file of the inviting host, so there is nothing new to copy.
         if goal.situation == .joined { return [] }
         let growth =
             "This member is alone now. For each other host: run `martletctl invite` here, and its command there. Until "
@@ -59,11 +64,12 @@ extension SetupPlanner {
 
     private var recoveryAdvice: [String] {
         let path = HostFile.recovery.rawValue
-        // The backups have k3s' later tokens and keys.
+        // A change of k3s' tokens or keys needs no new copy, because the backups contain them.
         guard host.recoveryFile(.identity).map(goal.recovery.outdates) ?? true else {
             return goal.request.isGrowing || host.files[.recovery] == nil
                 ? [] : ["Keep a copy of \(path) on another machine."]
         }
+
         let content = goal.recovery.k3sToken.isEmpty ? "the backup key" : "the backup key and k3s' token"
         let others = "On the other members, run `martletctl setup --key FILE` with that file."
         return ["Copy \(path) to another machine. It contains \(content)."] + (goal.makesKeyOfCluster ? [others] : [])
@@ -76,10 +82,12 @@ extension SetupPlanner {
             plan.summary.insert(Line("data", "k3s gets \(cluster.title(now: host.now))"), at: 0)
         }
         if stopsK3s, keepsPods { plan.tell("k3s", "restart it. Pods keep running") }
+
         if restartsMember {
             let reach = goal.member.address.map { "for the members at \($0)" } ?? "for this host"
             plan.tell("store", "start it as \(goal.member.name), \(reach), with TLS only")
         }
+
         let saved = SetupRequest(savedOn: host)
         if !goal.situation.isInherited, goal.given.completed(by: saved) != goal.given {
             let flags = goal.request.flags(showsURLs: false).joined(separator: " ")
@@ -91,6 +99,7 @@ extension SetupPlanner {
         for (file, names) in goal.member.takenOver {
             plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
         }
+
         goal.transfer?.describe(in: &plan)
         if goal.isOneOfSeveral { plan.summary += goal.elections.summary }
         if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
@@ -98,6 +107,7 @@ extension SetupPlanner {
         if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, cluster?.uid != nil {
             plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners create them again")
         }
+
         let replacesData = k3sDirectory == .moveAside || !goal.situation.keepsStore && host.store != nil
         let closesPorts = host.record == nil && host.running.contains(.martlet)
         if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and continue?" : "Continue?" }

@@ -6,6 +6,7 @@ extension HostPlan {
         return plan
     }
 
+    /// Returns the plan of `setup` without the steps that save its flags.
     static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
@@ -15,7 +16,7 @@ extension HostPlan {
     }
 }
 
-/// Leads a host from its situation to its goal.
+/// Plans the steps that take a host from its situation to its goal.
 ///
 /// Each situation has one function that lists all its changes in order, from the parts at the end of this file. Those
 /// of the imports are in `Datastores`.
@@ -25,7 +26,7 @@ struct SetupPlanner {
         case kept
         /// k3s takes its keys from the store again.
         case keysMovedAside
-        /// It belongs to another cluster.
+        /// The directory belongs to another cluster.
         case moveAside
     }
 
@@ -54,6 +55,7 @@ struct SetupPlanner {
             case .reinstalled: replaceClusterOfK3s()
             case .joined, .restored: takeInheritance()
             }
+
         if !changes.isEmpty { describeChanges() }
         plan.steps = probes + changes + verification(hasChanges: !changes.isEmpty)
         return plan
@@ -66,6 +68,7 @@ struct SetupPlanner {
         if k3sDirectory == .moveAside || host.k3s.hasRun {
             plan.tell("k3s", "create an empty cluster. All its pods will stop")
         }
+
         var steps: [Step] = [.mark(.emptying)] + stoppingK3s + goal.recoverySteps
         steps += clearingStore() + [succession]
         steps += connectingK3s + [.mark(.bootstrapping)]
@@ -82,7 +85,7 @@ struct SetupPlanner {
 
     private mutating func restartAll() -> [Step] {
         keepStore()
-        // These two marks say that the store is new, which stays true until the command has finished.
+        // These two markers say that the store is new, which stays true until the command has finished.
         return switch goal.state.progress {
         case .bootstrapping: changingSettings(under: .bootstrapping)
         case .importedEtcd: changingSettings(under: .importingEtcd(isShared: goal.state.awaitsServers))
@@ -100,6 +103,7 @@ struct SetupPlanner {
         keepStore()
         if k3sDirectory == .kept, host.k3s.token != nil { k3sDirectory = .keysMovedAside }
         restartsMember = memberNeedsStart
+
         guard case .joined(let invitation) = goal.state.progress else { return changingSettings(under: .restored) }
         return changingSettings(under: .joined(invitation: invitation))
     }
@@ -137,7 +141,8 @@ struct SetupPlanner {
         !goal.member.steps.isEmpty || host.store?.contents == nil || host.store?.isEnrolled != true
     }
 
-    /// The advice of `restore`, `leave` and `join` disables k3s. Otherwise a k3s that is off is meant to stay off.
+    /// True if k3s should run afterwards. `restore`, `leave` and `join` disable k3s or tell the user to, so it is
+    /// started after them. In all other cases, a k3s that is off is meant to stay off.
     var runsK3s: Bool {
         if host.isK3sWanted { return true }
         guard host.installed.contains(.k3s) else { return false }
@@ -154,7 +159,7 @@ struct SetupPlanner {
         var steps: [Step] = []
         let (settings, isInherited) = (goal.member.effective, goal.situation.isInherited)
         if goal.isNewLocation || isInherited, !settings.hasBucket {
-            // Trouble with the next backups must not keep a restored cluster down.
+            // A problem with future backups must not keep a restored cluster down.
             steps.append(.prepareDirectory(goal.location, mayFail: isInherited))
         }
         if goal.isNewLocation, settings.hasBucket, goal.newAttachments.isEmpty, !isInherited {
@@ -163,7 +168,7 @@ struct SetupPlanner {
         return steps + goal.testMessage
     }
 
-    /// A repetition sees by its start at boot that k3s is meant to run.
+    /// The steps that stop k3s. They enable it first, so that a rerun knows that k3s should be running.
     var stoppingK3s: [Step] { restartsK3s && host.running.contains(.k3s) ? host.enabling(.k3s) + [.stop(.k3s)] : [] }
 
     mutating func clearingStore() -> [Step] {
@@ -171,13 +176,15 @@ struct SetupPlanner {
         return host.stopping([.volatileStore, .martlet]) + [.moveAsideStore] + goal.member.placeNewStore(in: &plan)
     }
 
-    /// Without the old store, only the location knows what `--afresh` gives up.
+    /// The step that tells the new store which backup histories it replaces. If the old store is lost, only the backup
+    /// location can list them.
     var succession: Step {
         let isLost = goal.request.startsAfresh == true && host.store == nil
         return .giveUpHistories(alsoAt: isLost ? goal.member.effective.shared : nil)
     }
 
-    /// The token is recorded before k3s' directory goes, and before k3s can start on the store.
+    /// The steps that connect k3s to the store. They record the token before k3s' directory is moved aside, and before
+    /// k3s can start on the store.
     var connectingK3s: [Step] {
         var steps: [Step] = goal.recordSteps
         switch k3sDirectory {
@@ -201,7 +208,8 @@ struct SetupPlanner {
         return hasMoved && !store.others.isEmpty ? .startMemberAtNewAddress : .startMember(nil)
     }
 
-    /// What needs the running member: the store for the Leases, the backups' public key, and the doctor's timer.
+    /// Returns the steps that need the running member: they start the volatile store, publish the backups' public key,
+    /// and start the doctor's timer.
     ///
     /// - Parameter enabling: The steps that make the store for the Leases start at boot.
     func startingServices(enabling: [Step]) -> [Step] {
@@ -212,6 +220,7 @@ struct SetupPlanner {
         } else if goal.takesEtcd || host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
             steps.append(.delete(key: HostKey.volatileMark))
         }
+
         if goal.makesKeyOfCluster { steps.append(.put(key: HostKey.recipient, value: host.freshKey.recipient)) }
         return steps + host.startingDoctor
     }
