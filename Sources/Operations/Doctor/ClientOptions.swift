@@ -1,7 +1,11 @@
-// Doctor: checks a cluster, a data directory and this host, judges what it sees, and sends the notifications. The rules
-// that need only the members' reports are in `Diagnosis`, which the console shares.
+// Doctor: checks a cluster, a data directory and this host, and sends notifications about the findings. The rules that
+// need only the members' reports are in `MartletDiagnosis`, which the console shares.
 //
-// Owner thread: the command's task. Invariant: it changes nothing but its own record of the messages.
+// Owner thread: the command's task.
+//
+// Invariants:
+// - The doctor repairs nothing. The only files that it leaves are those of `LedgerFiles`.
+// - A rule that could not run is recorded in `Verdict.coverage`, so that its finding is not reported as resolved.
 
 package import MartletClient
 package import MartletDiagnosis
@@ -9,7 +13,7 @@ package import MartletPrimitives
 package import MartletToolSupport
 package import NIOCore
 
-/// The way to a cluster, as the command line names it.
+/// The command line's options for connecting to a cluster.
 package protocol ClientOptions: Sendable {
     var cert: String { get }
     var cacert: String { get }
@@ -20,7 +24,7 @@ package protocol ClientOptions: Sendable {
     func endpointList() throws(CommandError) -> [String]
     /// - Parameter endpoints: Nil for those of `endpointList`.
     func clientConfiguration(endpoints: [String]?) throws(CommandError) -> EtcdClient.Configuration
-    /// Prints why the connections have failed, unless `error` is a server's answer.
+    /// Prints why the connections have failed, unless `error` is a server's response.
     func explainFailures(before error: CommandError)
     /// Sums up the store's keys by resource.
     func usage(through client: EtcdClient) async throws -> UsageReport

@@ -37,12 +37,14 @@ package struct ClusterCheck {
         async let comparison = EndpointCheck.comparison(global)
         var verdict = try await examine()
         let (unreached, split) = (try await endpoints, try await comparison)
+
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
-        // A host's only endpoint needs no second finding.
+        // If this host's member is reported as unreachable, its endpoint needs no second finding.
         if host == nil || !verdict.findings.contains(where: { $0.isOf(.unreachable) }) {
             verdict.findings.insert(contentsOf: unreached, at: critical)
         }
-        // It comes first, because all other findings are about one of the clusters only.
+
+        // A split comes first, because all other findings are about only one of the clusters.
         if let split { verdict.findings.insert(split, at: 0) }
         return verdict
     }
@@ -54,6 +56,7 @@ package struct ClusterCheck {
             single.endpoints = [endpoint]
             return EtcdClient(single, group: global.eventLoops)
         }
+
         var repairs: [Finding] = []
         if let sight = await askConsoles(clients, &repairs) {
             let verdict = await judge(sight)
@@ -62,6 +65,8 @@ package struct ClusterCheck {
         }
         for client in clients { await client.close() }
         if !repairs.isEmpty { return Verdict(subject: "No member that serves gives a report.", findings: repairs) }
+
+        // No console has responded, so use etcd's API and metrics.
         let sampler = try ClusterSampler(global, responseTimeout: configuration.requestTimeout)
         let verdict: Verdict
         do { verdict = await judge(try await askMembers(sampler)) } catch { verdict = unreachable(error) }
@@ -73,6 +78,7 @@ package struct ClusterCheck {
         let cluster = OwnCertificate(global)?.left(outOf: sight.cluster) ?? sight.cluster
         let addresses = await MemberURLCheck(cluster, global)
         let servers = await respondingServers(ofSilentMembersIn: cluster)
+
         func findings(_ usage: UsageReport?) -> [Finding] {
             var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
             examination.isSetUp = host?.record != nil
@@ -82,15 +88,18 @@ package struct ClusterCheck {
             OwnCertificate(global)?.check(&examination)
             return examination.findings
         }
+
         var verdict = Verdict(
             subject: "Cluster \(cluster.id): \(cluster.responding) of \(cluster.members.count) members answer.",
             findings: findings(nil), notChecked: sight.notChecked)
+
         // Reading all keys is worth its cost only to explain a full store.
         if verdict.findings.contains(where: { $0.isOf(.quota) }) {
             do { verdict.findings = findings(try await global.usage(through: sight.client)) } catch {
                 verdict.notChecked.append("the contents of the store (\(error))")
             }
         }
+
         // Without a leader, reads would only wait for their timeout.
         verdict.coverage.isWhole = !verdict.findings.contains { $0.isOf(.quorumLost) || $0.isOf(.noLeader) }
         verdict.coverage.silentNames = cluster.members.filter { !$0.responds }.map(\.title)
@@ -100,16 +109,19 @@ package struct ClusterCheck {
                 verdict.skip(rules, "whether an API server can decode its objects (\(error))")
             }
         }
+
         for member in cluster.members where member.responds && member.report == nil {
             verdict.notChecked.append("\(member.name), which has no console")
         }
         return verdict
     }
 
-    /// The IDs of the silent members whose host takes connections at k3s' port, and none at the peer port.
+    /// Returns the IDs of the unresponsive members whose host accepts connections at k3s' port, but not at the peer
+    /// port.
     private func respondingServers(ofSilentMembersIn cluster: ClusterReport) async -> [String] {
         let silent = cluster.members.filter { !$0.responds && !$0.isStoreOnly }
         guard !silent.isEmpty, host?.record != nil, let k3s = host?.k3s else { return [] }
+
         let port = k3s.setting("https-listen-port").flatMap { Int($0.value) } ?? 6443
         var found: [String] = []
         for member in silent {
@@ -128,27 +140,31 @@ package struct ClusterCheck {
         if sight.isFromConsole {
             let _: KeyListing? = try await sight.client.consoleReport("keys?prefix=/registry/ranges/")
         }
+
         let store = ObjectStore(client: sight.client, prefix: "/registry")
         let k3s = host?.k3s
         try await VolatileCheck(store: store, global: global, host: host, k3s: k3s).run(&verdict)
+
         let hasAPIServer = try await store.hasAPIServer()
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
+
         if let host, host.record?.isStoreOnly == false, let found = try? HostInspector.files(root: host.root) {
             var servers = ServerCheck(host: found)
             try await servers.read(through: sight.client)
             verdict.add(servers.findings)
         }
+
         guard scansObjects else { return verdict.skip([ObjectCheck.rule], "whether the objects can be decoded") }
         guard hasAPIServer else { return }
         var objects = ObjectCheck(store)
         try await objects.run(&verdict)
     }
 
-    /// The report of the member that reaches the most others; nil if no console answers.
+    /// Returns the report of the member that reaches the most others; nil if no console responds.
     ///
-    /// - Parameter repairs: gets a finding for each member that has no report, because it repairs its store.
+    /// - Parameter repairs: Receives a finding for each member that has no report because it is repairing its store.
     private func askConsoles(_ clients: [EtcdClient], _ repairs: inout [Finding]) async -> FetchedReport? {
         var best: FetchedReport?
         for client in clients {
@@ -156,6 +172,7 @@ package struct ClusterCheck {
             do { report = try await client.consoleReport("cluster") } catch {
                 if error.message.hasPrefix(PeerRepair.answer) { repairs.append(repairing(error.message)) }
             }
+
             guard let cluster = report else { continue }
             if cluster.responding > best?.cluster.responding ?? 0 {
                 best = FetchedReport(cluster: cluster, client: client, isFromConsole: true)
@@ -179,13 +196,16 @@ package struct ClusterCheck {
         guard let status = samples.compactMap(\.status).first else {
             throw .failure("no member responds on its advertised client URL: \(samples.first?.error ?? "")")
         }
+
         var sight = FetchedReport(
             cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
         sight.cluster.id = status.header.clusterID.hex()
         sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
+
         let leases = try? await sampler.seed.leaseLeases().leases.count
         if leases == nil { sight.notChecked.append("leases (no response)") }
         let listed: [StoreFacts.Member] = (try? await sampler.seed.memberList(isLinearizable: false).facts) ?? []
+
         for sample in samples {
             let name = sample.member.name
             var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)
@@ -194,17 +214,20 @@ package struct ClusterCheck {
                 (member.isStoreOnly, member.isContainer) = (role.isStoreOnly, role.isContainer)
             }
             (member.responds, member.report) = (sample.report != nil, sample.report)
+
             if sample.syncs != nil {
                 member.report?.store.leases = leases ?? 0
             } else if member.responds {
                 sight.notChecked.append("disk, watches, leases and compactions of \(name) (no /metrics)")
             }
+
             if let time = sample.report?.time, time > 0 {
                 // An HTTP date is rounded down to a second.
                 member.compareClock(time, asked: asked - 1, responded: responded)
             } else if member.responds {
                 sight.notChecked.append("the clock of \(name)")
             }
+
             sight.cluster.members.append(member)
         }
         return sight
@@ -214,10 +237,12 @@ package struct ClusterCheck {
         global.explainFailures(before: error)
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
+
         if let host, host.isUnused {
             let finding = SetupCheck.withoutStore(host.state.holder, hasRunK3s: host.k3s?.hasRun == true)
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings + [finding])
         }
+
         if let host {
             let invite: String = "martletctl invite" + (host.record?.isStoreOnly == true ? " --store-only" : "")
             examination.add(
@@ -228,6 +253,7 @@ package struct ClusterCheck {
                 command: "journalctl -u martlet -n 30")
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
         }
+
         examination.add(
             .critical, .unreachable, "The cluster cannot be examined: \(error).",
             why: "Either the endpoints or credentials are wrong, or the members do not serve clients.",

@@ -7,16 +7,16 @@ package struct MemberSample: Sendable {
     /// Nil when the member did not respond.
     package var status: Etcdserverpb_StatusResponse?
     /// The report from the member's console, or else built from its status and metrics; nil if the member did not
-    /// answer.
+    /// respond.
     package var report: MemberReport?
     package var isMartlet = false
     /// The reason why the member did not respond; else empty.
     package var error = ""
-    /// Round trip time on an open connection, nanoseconds.
+    /// The round-trip time on an open connection.
     package var roundTripNanoseconds: Int64?
     /// Durations of the WAL's syncs since the member's start; nil without console and metrics.
     package var syncs: LatencyHistogram?
-    /// Time of the answer on the monotonic clock, nanoseconds.
+    /// The time of the response on the monotonic clock, in nanoseconds.
     package var time: UInt64
 
     package init(

@@ -8,7 +8,7 @@ package import NIOCore
 
 /// Reads the status of all members of a cluster over connections that stay open. Owner: one task.
 package final class ClusterSampler {
-    /// Time limit for an answer, so that a stopped member does not delay the sample.
+    /// The time limit for a response, so that a stopped member does not delay the sample.
     private let responseTimeout: TimeAmount
 
     private let global: any ClientOptions
@@ -38,11 +38,13 @@ package final class ClusterSampler {
         do throws(ClientError) { members = try await seed.memberList(isLinearizable: false).members } catch {
             if members.isEmpty { throw .failure("failed to fetch the member list: \(error)") }
         }
+
         var asked: [(Etcdserverpb_Member, EtcdClient?, Bool)] = []
         for member in members {
             let isNew = clients[member.id]?.urls != member.clientUrls
             asked.append((member, await client(of: member), isNew))
         }
+
         let samples = await withTaskGroup(of: MemberSample.self) { group in
             for (member, client, isNew) in asked {
                 group.addTask { await Self.ask(member, client, isNew: isNew) }
@@ -51,6 +53,7 @@ package final class ClusterSampler {
             for await sample in group { samples.append(sample) }
             return samples
         }
+
         let reasons = reasons.withLockedValue { reasons in
             defer { reasons = [:] }
             return reasons
@@ -70,15 +73,18 @@ package final class ClusterSampler {
             await known.client.close()
             clients[member.id] = nil
         }
+
         guard !member.clientUrls.isEmpty,
             var configuration = try? global.clientConfiguration(endpoints: member.clientUrls)
         else { return nil }
         configuration.requestTimeout = min(responseTimeout, .nanoseconds(global.commandTimeout.nanoseconds))
         configuration.dialTimeout = min(configuration.dialTimeout, configuration.requestTimeout)
+
         let (id, reasons) = (member.id, reasons)
         configuration.onConnectionFailure = { _, error in
             reasons.withLockedValue { $0[id] = error.message }
         }
+
         let client = EtcdClient(configuration, group: global.eventLoops)
         clients[member.id] = (member.clientUrls, client)
         return client
@@ -93,6 +99,7 @@ package final class ClusterSampler {
             sample.time = NIODeadline.now().uptimeNanoseconds
             return sample
         }
+
         do throws(ClientError) {
             // The first call makes the connection, so it does not measure the round trip.
             if isNew { _ = try await client.status() }
@@ -102,11 +109,14 @@ package final class ClusterSampler {
         } catch { sample.error = error.description }
         sample.time = NIODeadline.now().uptimeNanoseconds
         guard let status = sample.status else { return sample }
+
         if let report: MemberReport = try? await client.consoleReport("member") {
             (sample.report, sample.isMartlet, sample.time) = (report, true, NIODeadline.now().uptimeNanoseconds)
             sample.syncs = LatencyHistogram(report.disk.syncCounts, firstBound: DiskReport.firstBoundSeconds)
             return sample
         }
+
+        // Without a console, the report is built from the status and the metrics.
         sample.report = MemberReport(status)
         let timeout = client.configuration.requestTimeout
         if let page = try? await client.send(.init("/metrics"), timeout: timeout), page.status == 200 {

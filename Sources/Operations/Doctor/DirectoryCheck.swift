@@ -44,6 +44,7 @@ package struct DirectoryCheck {
         case .martlet, .earlierMartlet: break
         }
         guard try files.exists(storePath) else { return damagedStore("\(storePath) is missing") }
+
         // A new lock file is removed later. One that belongs to root would lock out the server's user.
         let isLockNew = try !files.exists(data.layout.lock)
         let lock: any FileLock
@@ -55,10 +56,12 @@ package struct DirectoryCheck {
             if isLockNew { try? files.remove(data.layout.lock) }
             lock.release()
         }
+
         do {
             progress("opening the store", nil, nil, "")
             // LMDB would initialise an empty file as a new store.
             guard try files.size(storePath) > 0 else { return damagedStore("\(storePath) is empty") }
+
             var options = LMDBOptions()
             options.isReadOnly = true
             let backend = try LMDBBackend.open(path: storePath, options: options)
@@ -88,6 +91,7 @@ package struct DirectoryCheck {
             cursor = try reader.scrub(after: cursor, maxRecords: 1000, verified: &verified)
             progress("verifying", verified, store.numbers().versions, "records")
         } while cursor != nil
+
         progress("reading the log", nil, nil, "")
         let log: WALExamination
         do { log = try WriteAheadLog.examine(in: logDirectory, files, after: store.appliedIndex) } catch {
@@ -112,6 +116,7 @@ package struct DirectoryCheck {
             AlarmReport(member: $0.member.description, kind: $0.kind == .corrupt ? "CORRUPT" : "NOSPACE")
         }
         report.disk.freeBytes = Int(clamping: try min(files.freeBytes(storePath), files.freeBytes(logDirectory)))
+
         progress("timing the disk", nil, nil, "")
         do { try timeSyncs(&report.disk) } catch { verdict.notChecked.append("the disk's speed (\(error))") }
 
@@ -123,6 +128,7 @@ package struct DirectoryCheck {
         var own = ObservedMember(id: identity.memberID.description, name: name, isLearner: false)
         own.report = report
         cluster.members.append(own)
+
         progress("summing up keys", nil, nil, "")
         var examination = Examination(cluster, usage: try usage(of: ScannedStore(store, reader: reader)))
         // Only a cluster with a CA of its own records its members' keys.
@@ -168,6 +174,7 @@ package struct DirectoryCheck {
                 remedy: "Start the member, which writes the catalog again. If this finding stays, replace the member:",
                 command: "martletctl member \(hasOwnAuthority ? "replace" : "remove") \(identity.memberID)")
         }
+
         examination.checkData()
         verdict.findings = examination.findings
         verdict.subject =
@@ -182,6 +189,7 @@ package struct DirectoryCheck {
         if let cluster = number(MetaKeys.cluster), cluster != log.metadata.clusterID {
             return "it belongs to a different cluster than the store"
         }
+
         // If the store is a newly installed snapshot, the server resets the log at startup.
         if number(MetaKeys.installed) == store.appliedIndex.rawValue { return nil }
         guard log.lastIndex < store.appliedIndex || log.term ?? store.appliedTerm != store.appliedTerm else {
@@ -204,6 +212,7 @@ package struct DirectoryCheck {
         try files.remove(path)
         let (block, clock) = ([UInt8](repeating: 1, count: 2048), SystemClock())
         try file.preallocate(block.count * Self.probeSyncsMax)
+
         var times: [Double] = []
         while times.count < Self.probeSyncsMax,
             times.count < DiskReport.operationsMin || times.reduce(0, +) < Self.probeSeconds
@@ -213,6 +222,7 @@ package struct DirectoryCheck {
             try file.syncData()
             times.append(Double(clock.now() - start) / 1e9)
         }
+
         (disk.recentSyncs, disk.syncP99Seconds) = (times.count, times.sorted()[(times.count - 1) * 99 / 100])
     }
 
@@ -228,6 +238,7 @@ package struct DirectoryCheck {
         func quoted(_ path: String) -> String {
             "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#) + "'"
         }
+
         let log = logDirectory == data.layout.defaultLog ? "" : " --wal-dir " + quoted(logDirectory)
         let finding = Finding(
             .critical, rule, problem, why: "The member cannot run on these files. Its disk may be failing.",

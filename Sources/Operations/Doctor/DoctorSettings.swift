@@ -10,14 +10,16 @@ package struct DoctorSettings {
     var heartbeat = ""
     package var ignore = ""
 
-    /// - Parameter isNeeded: a file that cannot be read is an error.
+    /// - Parameter isNeeded: True if an unreadable file is an error.
     package init(_ host: OwnHost, isNeeded: Bool) throws(CommandError) {
         notify = host.record?.notifyURL ?? ""
         heartbeat = host.record?.heartbeatURL ?? ""
+
         var text: String?
         do { text = try HostFiles.read(host.root + Self.path) } catch {
             if isNeeded { throw CommandError(.io, "cannot read \(Self.path): run the command as root") }
         }
+
         for (name, value) in Settings(text: text ?? "").values.sorted(by: { $0.key < $1.key }) where !value.isEmpty {
             switch name {
             case "NOTIFY": notify = value

@@ -9,12 +9,13 @@ import NIOCore
 /// Checks that each given endpoint can be reached. The members' reports cannot show that: a member that its peers reach
 /// may still be closed to this host, or the endpoint may be mistyped.
 enum EndpointCheck {
-    /// A finding for each endpoint that takes no connection, in the given order.
+    /// Returns a finding for each endpoint that accepts no connection, in the given order.
     static func findings(_ global: any ClientOptions) async throws(CommandError) -> [Finding] {
         let configuration = try global.clientConfiguration()
         let checks = configuration.endpoints.map { endpoint in
             Task { await failure(of: endpoint, configuration, on: global.eventLoops) }
         }
+
         var findings: [Finding] = []
         for (endpoint, check) in zip(configuration.endpoints, checks) {
             guard let reason = await check.value else { continue }
@@ -29,10 +30,11 @@ enum EndpointCheck {
         return findings
     }
 
-    /// A finding if the endpoints that answer do not all belong to one cluster.
+    /// Returns a finding if the endpoints that respond do not all belong to one cluster.
     static func comparison(_ global: any ClientOptions) async throws(CommandError) -> Finding? {
         let configuration = try global.clientConfiguration()
         guard configuration.endpoints.count > 1 else { return nil }
+
         let questions = configuration.endpoints.map { endpoint in
             var single = configuration
             single.endpoints = [endpoint]
@@ -43,6 +45,7 @@ enum EndpointCheck {
                 return view
             }
         }
+
         var views: [EndpointView] = []
         for question in questions {
             if let view = await question.value { views.append(view) }
@@ -53,10 +56,11 @@ enum EndpointCheck {
     private static func view(of endpoint: Endpoint, _ client: EtcdClient) async throws(ClientError) -> EndpointView {
         var report: ClusterReport?
         do throws(ClientError) { report = try await client.consoleReport("cluster") } catch {
-            // Only a console that refuses the user is worth a second question.
+            // etcd's API is worth trying only if the console has responded, and has refused this user.
             guard error.message.hasPrefix("etcdserver: ") else { throw error }
         }
         if let report { return EndpointView(endpoint.description, report) }
+
         let status = try await client.status()
         var view = EndpointView(endpoint.description)
         view.cluster = status.header.clusterID.hex()

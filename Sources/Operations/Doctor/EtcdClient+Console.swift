@@ -15,6 +15,7 @@ extension EtcdClient {
         var request = HTTPClient.Request("/console/api/" + target)
         request.headers = [("Sec-Martlet-Tool", "martletctl")]
         let response = try await send(request, timeout: timeout ?? configuration.requestTimeout)
+
         if response.status == 404 { return nil }
         guard response.status == 200 else {
             throw ClientError(.unavailable, String(response.text.prefix(200).prefix { !$0.isNewline }))

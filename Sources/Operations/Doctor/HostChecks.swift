@@ -44,6 +44,7 @@ struct HostChecks {
             return "\(member.title) asks for no certificate or password at \(urls.joined(separator: " and "))"
         }
         guard !open.isEmpty else { return nil }
+
         return Finding(
             severity, .openPort, open.joined(separator: "; ") + ".",
             why: "Every local user, every pod on the host's network and whoever else reaches such a port can read and "
@@ -58,6 +59,7 @@ struct HostChecks {
         let needsVolatile = k3s?.hasOverride(to: VolatileUse.defaultSocket) == true
         let units = (["martlet"] + (needsVolatile ? ["martlet-volatile"] : [])).filter { !isEnabled($0 + ".service") }
         guard !units.isEmpty else { return nil }
+
         return Finding(
             severity, .notEnabled, "This host does not start \(units.joined(separator: " and ")) at boot.",
             why: "After the next power cut, Kubernetes lacks this store.", remedy: "Run this as root:",
@@ -72,10 +74,12 @@ struct HostChecks {
                 why: "The two need the same ports, and that etcd is not in this store's backups.",
                 remedy: "This shows both clusters, and lets you choose one:", command: "martletctl setup")
         }
+
         guard !host.serves(k3s.endpoints) else { return nil }
         let members = cluster.members.flatMap(\.clientURLs).compactMap { ServerURL(endpoint: $0) }
         let named = k3s.endpoints.compactMap { ServerURL(endpoint: $0) }
         guard !named.contains(where: { url in members.contains { $0.isSameServer(as: url) } }) else { return nil }
+
         let origin = k3s.endpoints.isEmpty ? nil : k3s.setting("datastore-endpoint")?.origin
         let cause = origin.map { "\($0) names another datastore" } ?? "it has no datastore-endpoint"
         return Finding(

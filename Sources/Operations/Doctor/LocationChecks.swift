@@ -38,7 +38,7 @@ struct LocationChecks {
     }
 
     private var split: Finding? {
-        // The path may lead through a link.
+        // The path may contain a symlink, so the recorded mount point is checked too.
         let paths = [location, record.backupMount].filter { !$0.isEmpty }
         guard memberCount > 1, paths.allSatisfy(mounts.isOfThisHost) else { return nil }
         return Finding(

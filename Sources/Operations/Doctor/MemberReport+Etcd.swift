@@ -20,6 +20,7 @@ extension MemberReport {
         store.fileInUseBytes = Int(max(0, status.dbSizeInUse))
         store.usedBytes = store.fileBytes
         store.quotaBytes = Int(max(0, status.dbSizeQuota))
+
         // Every member lists the alarms of all members, as `memberID:N alarm:NAME `.
         for words in status.errors.map({ $0.split(separator: " ") }) {
             guard let last = words.last, last.hasPrefix("alarm:") else { continue }
@@ -36,6 +37,7 @@ extension MemberReport {
             let line = lines.first { $0.hasPrefix(name + " ") }
             return line.flatMap { Double($0.dropFirst(name.count + 1)) }.flatMap { Int(exactly: abs($0).rounded()) }
         }
+
         startTime = Double(value("process_start_time_seconds") ?? 0)
         time = Self.date(of: response) ?? 0
         store.keys = value("etcd_debugging_mvcc_keys_total") ?? 0
@@ -49,6 +51,7 @@ extension MemberReport {
         watchers = value("etcd_debugging_mvcc_watcher_total") ?? 0
         slowWatchers = value("etcd_debugging_mvcc_slow_watcher_total") ?? 0
         pendingRevisions = value("etcd_debugging_mvcc_pending_events_total") ?? 0
+
         let commitsMetric = "etcd_disk_backend_commit_duration_seconds"
         disk.recentSyncs = value(Self.syncsMetric + "_count") ?? 0
         disk.syncP99Seconds = LatencyHistogram(Self.syncsMetric, in: page)?.quantile(0.99)
@@ -62,6 +65,7 @@ extension MemberReport {
         let numbers = words.compactMap { UInt16($0).map(Int32.init) }
         let months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(separator: " ")
         guard numbers.count == 5, let month = months.firstIndex(of: words[2]) else { return nil }
+
         var parts = tm()
         (parts.tm_mday, parts.tm_mon, parts.tm_year) = (numbers[0], Int32(month), numbers[1] - 1900)
         (parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[2], numbers[3], numbers[4])

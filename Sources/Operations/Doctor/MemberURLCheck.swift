@@ -8,7 +8,7 @@ import NIOPosix
 /// Tries the URLs that a cluster records for its members. It only opens a TCP connection, because the peer port would
 /// refuse a client's certificate, and log that.
 struct MemberURLCheck {
-    /// The reason for each URL that takes no connection.
+    /// The reason for each URL that accepts no connection.
     private(set) var failures: [String: String] = [:]
     private(set) var reached: Set<String> = []
 
@@ -16,19 +16,21 @@ struct MemberURLCheck {
         let timeout = TimeAmount.nanoseconds(max(global.dialTimeout.nanoseconds, global.commandTimeout.nanoseconds))
         // A loopback URL means the member's machine, which is this one only if the endpoints say so.
         let isLocal = global.namesThisMachine
+
         var dials: [(url: String, failure: Task<String?, Never>)] = []
         for text in cluster.members.filter(\.responds).flatMap({ $0.clientURLs + $0.peerURLs }) {
             guard let url = try? ServerURL(text), url.host != nil, isLocal || !url.isLoopback else { continue }
             let loop = global.eventLoops.next()
             dials.append((text, Task { await Self.failure(of: url, on: loop, timeout: timeout) }))
         }
+
         for (url, failure) in dials {
             failures[url] = await failure.value
             if failures[url] == nil { reached.insert(url) }
         }
     }
 
-    /// It waits only a second, because the host may be off.
+    /// Returns whether the URL accepts a connection. It waits only a second, because the host may be off.
     static func connects(to text: String, _ global: any ClientOptions) async -> Bool {
         guard let url = try? ServerURL(text) else { return false }
         return await failure(of: url, on: global.eventLoops.next(), timeout: .seconds(1)) == nil

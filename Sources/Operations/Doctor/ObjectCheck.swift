@@ -25,6 +25,7 @@ struct ObjectCheck {
                 "\(unknownCount) object\(unknownCount == 1 ? "" : "s") in a format that this version does not know, "
                     + "such as \(unknownExample)")
         }
+
         guard count > 0 else { return }
         let finding = Finding(
             .critical, Self.rule,
@@ -36,7 +37,7 @@ struct ObjectCheck {
         verdict.add([finding])
     }
 
-    /// Returns the key at which the limit ended the scan.
+    /// Scans the objects. Returns the key at which `bytesMax` stopped the scan, or nil if the scan is complete.
     private mutating func scan() async throws(ObjectStoreError) -> String? {
         var (start, bytes) = ([UInt8]?.none, 0)
         while true {
@@ -44,15 +45,18 @@ struct ObjectCheck {
             for record in page.records {
                 bytes += record.value.count + record.keyBytes.count
                 if bytes > Self.bytesMax { return record.key }
+
                 guard let resource = resource(of: record.key) else { continue }
                 if case .unknown = StoredForm(record.value) {
                     unknownCount += 1
                     unknownExample = unknownExample ?? record.key
                 }
+
                 guard let fault = Decodability.fault(of: record.value, in: resource) else { continue }
                 count += 1
                 if count <= Self.namedObjectsMax { examples.append("\(record.key) \(fault)") }
             }
+
             guard page.count > page.records.count, let last = page.records.last else { return nil }
             start = last.keyBytes + [0]
         }

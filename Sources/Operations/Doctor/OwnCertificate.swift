@@ -3,7 +3,7 @@ import MartletDiagnosis
 import MartletIOInterfaces
 import MartletTransportSecurity
 
-/// The certificate with which `doctor` itself connects. It is checked even if no member answers.
+/// The certificate with which `doctor` itself connects. It is checked even if no member responds.
 struct OwnCertificate {
     private let report: ClientCertificateReport
     private let directory: String
@@ -25,7 +25,8 @@ struct OwnCertificate {
         )
     }
 
-    /// Removes the members' sight of this certificate, if `check` has a finding for it that knows its directory.
+    /// Removes this certificate from the members' reports if it expires soon. `check` reports it instead, and can name
+    /// its directory.
     func left(outOf cluster: ClusterReport) -> ClusterReport {
         guard report.endsSoon(now: Double(time(nil))) else { return cluster }
         var cluster = cluster

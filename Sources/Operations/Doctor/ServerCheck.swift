@@ -11,13 +11,14 @@ struct ServerCheck {
     let host: HostFacts
     /// The authentic records of the present members.
     var records: [ServerRecord] = []
-    /// False if the store has data of k3s that no saved token opens.
+    /// False if the store has k3s data that no saved token decrypts.
     var hasSavedToken = true
 
     mutating func read(through client: EtcdClient) async throws {
         let stored = try await ServerRecords.read(through: client, with: host.allKeys)
         let members = try await client.memberList().members.map { ServerRecords.key(of: $0.id) }
         records = stored.filter { members.contains($0.key) }.compactMap(\.record)
+
         guard try await client.count(prefix: "/bootstrap/") > 0 else { return }
         hasSavedToken = false
         for token in stored.flatMap({ $0.record?.tokens ?? [] }) + (host.recoveryFile(.identity)?.k3sTokens ?? []) {
@@ -36,16 +37,18 @@ struct ServerCheck {
             command: "martletctl setup")
     }
 
-    /// It judges by the records, so it is quiet until k3s has run on this server and on another.
+    /// This rule compares the saved server settings, so it is quiet until k3s has run on this server and on another.
     private var timers: Finding? {
         let others: [ServerRecord] = records.filter { $0.name != host.memberName }
         guard host.isK3sAttached, !others.isEmpty, let own = records.first(where: { $0.name == host.memberName }) else {
             return nil
         }
+
         let plan = ElectionPlan(
             host.record?.electionTimers, beside: others.map(\.name), records: [own] + others, on: host)
         let choice: Elections.Choice = plan.choice ?? others.compactMap(\.elections.choice).first ?? .patient
         let command: String = "martletctl setup --election-timers \(choice.rawValue)"
+
         // Each server would otherwise advise its own choice.
         if let chosen = plan.choice, let other = others.first(where: { ![nil, chosen].contains($0.elections.choice) }) {
             return Finding(
@@ -56,6 +59,7 @@ struct ServerCheck {
                     + "changes anything:",
                 command: "martletctl setup --election-timers TIMERS")
         }
+
         guard plan.presentRivals.isEmpty else {
             let rivals: String = plan.presentRivals.joined(separator: " and ")
             return Finding(
@@ -64,12 +68,14 @@ struct ServerCheck {
                 remedy: "Give all servers the same leader-elect arguments, or remove yours, and run this on each:",
                 command: command)
         }
+
         guard plan.isReached, plan.dissenters.isEmpty else {
             return Finding(
                 .warning, .electionTimers, "The change of the election timers is unfinished.",
                 why: "A server may still exit when its disk stalls, or may not use the timers that you have set.",
                 remedy: "Run this on each server, one at a time, until none changes anything:", command: command)
         }
+
         guard plan.choice == nil, !plan.isLeftToUser else { return nil }
         return Finding(
             .note, .electionTimers, "The servers have Kubernetes' own election timers.",
@@ -86,6 +92,7 @@ struct ServerCheck {
         let (handMade, inherited) = (host.k3s.handMadeShared, host.k3s.inheritedShared)
         let overridden = handMade.contradictions(with: inherited).filter { inherited.entries[$0] != nil }
         var problems = overridden.map { handMade.difference($0, from: inherited, "in martlet-shared.yaml") }
+
         let own = SharedSettings(host.k3s.recordedSettings)
         for record in records where record.name != host.memberName {
             let keys = (own.contradictions(with: record.shared) + record.shared.contradictions(with: own)).distinct
@@ -96,6 +103,7 @@ struct ServerCheck {
                 problems.append("\(file.path) is not the same here and on \(record.name)")
             }
         }
+
         guard !problems.isEmpty else { return nil }
         return Finding(
             .warning, .k3sSettingsDiffer, "Settings of k3s contradict each other: \(problems.joined(separator: "; ")).",

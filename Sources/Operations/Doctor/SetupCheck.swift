@@ -2,42 +2,47 @@ import MartletDiagnosis
 package import MartletHost
 import MartletHostPlans
 
-/// The rules for the outcome of `setup`, `invite`, `join`, `restore` and `leave`. They need no member that answers.
+/// The rules for the outcome of `setup`, `invite`, `join`, `restore` and `leave`. They work even if no member responds.
 package struct SetupCheck {
     private let own: OwnHost
 
     package init(_ own: OwnHost) { self.own = own }
 
     package func run(_ verdict: inout Verdict) {
-        // While a command runs, the host is as its plan has said.
+        // While a command runs, stopped services and a marker are expected.
         guard !HostLock.isTaken else {
             return verdict.skip(
                 [.unfinished, .k3sDown, .restoreBlocked, .addressLost, .backupEdited, .metricsPort],
                 "this host, which a command is changing")
         }
+
         if let unfinished = Self.unfinished(own.state.progress) {
-            // These follow from it, and their remedies would lead elsewhere.
+            // These findings result from the unfinished command, and their remedies would mislead.
             let effects: [Rule] = [.unreachable, .endpointUnreachable] + HostChecks.rules + VolatileCheck.rules
             verdict.findings.removeAll { effects.contains(where: $0.isOf) }
             verdict.coverage.skippedRules.formUnion(effects)
             return verdict.findings.insert(unfinished, at: 0)
         }
+
         guard own.record != nil else { return }
         let host: HostFacts? = try? HostInspector.files(root: own.root)
         if let finding = host.flatMap(Self.editedBackups) { verdict.add([finding]) }
         if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole) }) {
-            // It is the cause of the others, whose remedies would lead elsewhere.
+            // The lost address causes the other findings, whose remedies would mislead, so it comes before them.
             verdict.findings.insert(
                 finding, at: verdict.coverage.isWhole ? verdict.findings.count { $0.severity == .critical } : 0)
         }
+
         let isWanted = own.k3s != nil && ServiceSettings.isEnabled(Unit.k3s.rawValue, root: own.root)
         if isWanted, verdict.coverage.isWhole, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
             verdict.add([Self.k3sDown])
         }
+
         if let host, host.files[.metricsSocket] != nil, verdict.coverage.isWhole {
             let isListening = (try? UnitState(.metricsSocket))?.isActive != false
             verdict.add([Self.metricsPort(of: host, isListening: isListening)].compactMap { $0 })
         }
+
         // A missing key has a finding of its own, with the remedy.
         if host?.canReadOwnBackups != false, own.record?.isStoreOnly != true, let obstacle { verdict.add([obstacle]) }
     }
@@ -77,6 +82,7 @@ package struct SetupCheck {
                 remedy: "Revert your change to \(Settings.recipients), or give the file of that key:",
                 command: "martletctl setup --key FILE")
         }
+
         guard let location = host.backupLocation, let recorded = host.record?.backupLocation, location != recorded
         else {
             return nil
@@ -96,6 +102,7 @@ package struct SetupCheck {
                 why: why, remedy: "If the address has changed permanently, this moves them:",
                 command: "martletctl setup")
         }
+
         guard !isListening else { return nil }
         return Finding(
             .warning, .metricsPort, "Port \(MetricsPort.number) could not be opened for the metrics.", why: why,
@@ -122,7 +129,7 @@ package struct SetupCheck {
                 remedy: "If that is intended, nothing needs to be done. \(elsewhere) This moves k3s to Martlet:",
                 command: "martletctl setup")
         default:
-            // `leave` has set the data of such a k3s aside, so a plain `setup` would refuse.
+            // `leave` has moved the data of such a k3s aside, so a plain `setup` would refuse.
             let way =
                 hasRunK3s
                 ? "martletctl setup --afresh creates an empty cluster. To join one, \(joining)"
@@ -142,7 +149,7 @@ package struct SetupCheck {
             command: "martletctl setup")
     }
 
-    /// What would make `restore` refuse.
+    /// A finding with the reason why `restore` would refuse on this host; nil if it would not.
     var obstacle: Finding? {
         do {
             try HostInspector.filesAndDisks(root: own.root).checkRestore()

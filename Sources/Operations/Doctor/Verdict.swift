@@ -4,13 +4,13 @@ import MartletToolSupport
 /// The output of `doctor`.
 package struct Verdict: Report {
     var subject = ""
-    /// The most serious first.
+    /// The findings, the most serious first.
     var findings: [Finding] = []
     /// The checks that could not be made, with the reasons.
     var notChecked: [String] = []
     /// The rules whose findings `--ignore` has removed.
     var ignored: [String] = []
-    /// Tells a finding that has ended from one that could not be seen. It is not printed.
+    /// Distinguishes a resolved finding from one that could not be checked. It is not printed.
     var coverage = Coverage()
 
     struct Coverage: Sendable {
@@ -59,6 +59,7 @@ package struct Verdict: Report {
             lines += ["", "\(index + 1). \(finding.headline)"] + finding.details.map { "   " + $0 }
         }
         if findings.isEmpty { lines += ["", "No problem found."] }
+
         var remarks = notChecked.map { "Not checked: \($0)." }
         if !ignored.isEmpty { remarks.append("Ignored: \(ignored.joined(separator: ", ")).") }
         if !findings.isEmpty { remarks.append("Rules, for --ignore: \(rules.joined(separator: ", ")).") }

@@ -26,14 +26,17 @@ struct VolatileCheck {
         use.isSetUp = host?.record != nil
         use.isNamedByK3s = k3s?.hasOverride(to: socket)
         guard try await store.visibleText(at: VolatileUse.key) != nil || use.isNamedByK3s == true else { return }
-        // Any client can write that key, so only a socket is dialled, and without credentials.
+
+        // Any client can write that key, so the doctor connects only to a Unix socket, and sends no credentials.
         guard let endpoint = Endpoint(socket), case .unix(let path) = endpoint.address, global.namesThisMachine else {
             return verdict.skip(Self.rules, "the volatile store (run the doctor on the member's host)")
         }
+
         let hasSocket = access(path, F_OK) == 0
         if access(path, W_OK) != 0, errno == EACCES {
             return verdict.skip(Self.rules, "the volatile store (only root may open its socket)")
         }
+
         use.hasTraces =
             hasSocket || host.map { ServiceSettings.isEnabled("martlet-volatile.service", root: $0.root) } == true
         do throws(ClientError) { use.errors = try await errors(at: endpoint) } catch { use.failure = error.description }
@@ -46,9 +49,11 @@ struct VolatileCheck {
     private func errors(at endpoint: Endpoint) async throws(ClientError) -> [String] {
         var configuration = EtcdClient.Configuration(endpoints: [endpoint])
         configuration.requestTimeout = store.storage.client.configuration.requestTimeout
-        // The client would try until its timeout, and then name no reason.
+
+        // Connect directly first, because the client would retry until its timeout and then report no reason.
         let dialer = try Dialer(endpoint, tls: nil, timeout: configuration.requestTimeout)
         await (try await dialer.connect(on: global.eventLoops)).close()
+
         let client = EtcdClient(configuration, group: global.eventLoops)
         do throws(ClientError) {
             let status = try await client.status()

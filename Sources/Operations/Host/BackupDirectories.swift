@@ -7,13 +7,13 @@ import MartletToolSupport
 
 /// Inspects a directory for backups, and opens it to the service.
 ///
-/// The user `martlet` has another number on each host. So a directory belongs to a group whose number is the same on
-/// all. An NFS server may ignore that group, and the directory is then opened to all users. It also treats root as
-/// nobody, so root reads and changes files as their owner.
+/// The user `martlet` has a different ID on each host, so the directory belongs to a group whose ID is the same
+/// everywhere. An NFS server may ignore that group, and the directory is then opened to all users. It may also map root
+/// to nobody, so root reads and changes files as their owner.
 package enum BackupDirectories {
     private static let group = "martlet-backups"
     private static let groupID: gid_t = 52379
-    /// The beginnings of the names that file systems, NAS systems and desktops add to any directory.
+    /// The prefixes of the names that file systems, NAS systems and desktops add to any directory.
     private static let vendorNames = [
         "@", "#", "$", "~snapshot", ".@", "._", ".Apple", ".DS_Store", ".Trash", ".TemporaryItems", ".Spotlight",
         ".fseventsd", ".nfs", ".smb", ".recycle", ".snap", ".streams", ".stfolder", ".wdmc", ".zfs", ".directory",
@@ -26,16 +26,19 @@ package enum BackupDirectories {
         let nearest = status(of: path) == nil ? parentDirectory(of: path) : path
         directory.problem = problemOfMount(at: path)
         guard directory.problem == nil else { return directory }
+
         guard let about = status(of: nearest) else {
             directory.problem = "\(nearest): \(errorText(errno).lowercased()). Mount the backups' disk there"
             return directory
         }
+
         directory.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
-        // The inspection has woken an automounter.
+        // The mounts are read only now, because the access above may have triggered an automount.
         let mount = MountTable().mount(of: HostFiles.resolved(nearest))
         directory.isOnNetwork = mount?.isOnNetwork == true
         directory.isOfThisHost = mount?.isOfThisHost == true
         directory.mountPoint = mount?.point == "/" ? "" : mount?.point
+
         var disk = statvfs()
         if about.st_mode & S_IFMT != S_IFDIR {
             directory.problem = "\(nearest) is not a directory"
@@ -50,22 +53,26 @@ package enum BackupDirectories {
 
     /// Throws unless the service's user can write to the directory afterwards, and read what is there.
     ///
-    /// - Returns: What the user must know of the directory's access.
+    /// - Returns: A notice for the user, if the directory had to be opened to all users.
     package static func prepare(_ path: String) throws -> Line? {
         let user = HostFiles.serviceUser
         if path == HostPath.localBackups {
             try Program.run(["install", "-d", "-m", "0700", "-o", user, "-g", user, path])
             return nil
         }
+
         if let problem = problemOfMount(at: path) { throw CommandError.failure(problem) }
         if getgrgid(groupID) == nil { try Program.run(["groupadd", "--gid", "\(groupID)", group]) }
         if getgrnam(group)?.pointee.gr_gid == groupID {
             try Program.run(["usermod", "--append", "--groups", group, user])
         }
+
         let parent = parentDirectory(of: path)
         if status(of: path) == nil, !change(parent, { mkdir(path, 0o700) }) {
             throw failure("\(path) cannot be created: \(errorText(errno).lowercased())", at: parent)
         }
+
+        // Give the group access, unless the directory also contains the user's files.
         let isOnNetwork = MountTable().mount(of: HostFiles.resolved(path))?.isOnNetwork == true
         let isOwn = !hasOtherUse(path)
         // Other hosts may depend on a network directory that is open to all.
@@ -73,9 +80,11 @@ package enum BackupDirectories {
         if isOwn, isOpen {
             change(path) { chmod(path, 0o777) }
         } else if isOwn, change(path, { chown(path, .max, groupID) }), status(of: path)?.st_gid == groupID {
-            // The kernel drops the bit in silence for a caller outside of the group, as a squashed root is.
+            // The kernel silently drops the setgid bit for a caller outside the group, such as a squashed root.
             change(path) { chmod(path, 0o2770) == 0 && (status(of: path)?.st_mode ?? 0) & S_ISGID != 0 ? 0 : -1 }
         }
+
+        // If the share ignores the group, try opening the directory to all users.
         var notice: Line?
         var problem = try problemOfWriting(to: path)
         if problem != nil, isOwn, isOnNetwork, let before = status(of: path), openToAll(path) {
@@ -88,10 +97,12 @@ package enum BackupDirectories {
                 change(path) { chmod(path, before.st_mode & 0o7777) }
             }
         }
+
         if problem != nil, isFull(path) {
             throw CommandError.failure("the disk of \(path) is full: free some space there")
         }
         if let problem { throw failure("the user \(user) cannot write to \(path): \(problem)", at: path) }
+
         shareFiles(in: path)
         return notice
     }
@@ -101,6 +112,7 @@ package enum BackupDirectories {
         let parent = parentDirectory(of: path)
         let real = HostFiles.resolved(HostFiles.resolved(parent) + path.dropFirst(parent.count))
         let known = OwnHost().record.flatMap { $0.backupLocation == path ? $0.backupMount : nil } ?? ""
+
         let mounts = MountTable()
         guard let point = mounts.missingMount(of: path, known: known) ?? mounts.missingMount(of: real) else {
             return nil
@@ -110,7 +122,8 @@ package enum BackupDirectories {
             + "another directory"
     }
 
-    /// A copy of a backup in clear text may have been private only through its directory.
+    /// Opens the directory to all users. Unencrypted files are made private first, because only the directory's mode
+    /// may have protected them.
     private static func openToAll(_ path: String) -> Bool {
         for name in names(in: path) where !name.hasSuffix(".age") {
             let file = "\(path)/\(name)"
@@ -127,6 +140,7 @@ package enum BackupDirectories {
         guard let directory = status(of: path) else { return }
         for name in names(in: path) where name.hasPrefix("martlet-") {
             let file = "\(path)/\(name)"
+
             guard let mode = SharedDirectory.mode(of: name, inDirectoryWith: directory.st_mode),
                 let about = status(of: file),
                 about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != directory.st_gid
@@ -159,6 +173,7 @@ package enum BackupDirectories {
                 "\(problem). Mount \(mount.point) with the options gid=\(groupID),file_mode=0660,dir_mode=0770, and "
                     + "with an account that may write to the share")
         }
+
         guard mount?.isNFS == true else {
             return .failure(
                 "\(problem). Let the group with the ID \(groupID) write there, and enter the directories above it")
@@ -189,10 +204,11 @@ package enum BackupDirectories {
         return owner.act { stat(path, &about) } == 0 ? about : nil
     }
 
-    /// Makes a system call as root, and if that fails as the owner of a file, with the backups' group.
+    /// Makes a system call as root. If that fails, repeats it as the file's owner, with the backups' group.
     @discardableResult
     private static func change(_ path: String, _ call: () -> Int32) -> Bool {
         if call() == 0 { return true }
+
         let reason = errno
         if let owner = status(of: path), SharedDirectory.Account(user: owner.st_uid, group: groupID).act(call) == 0 {
             return true
@@ -201,13 +217,15 @@ package enum BackupDirectories {
         return false
     }
 
-    /// Makes a system call on a file's descriptor. Others can write to the directory, so the name may be a link by now.
+    /// Makes a system call on a regular file's descriptor. Other users can write to the directory, so they may have
+    /// replaced the file by a symlink or a hard link.
     @discardableResult
     private static func change(plainFile file: String, _ call: (_ descriptor: Int32) -> Int32) -> Bool {
         change(file) {
             let descriptor = open(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
             guard descriptor >= 0 else { return -1 }
             defer { close(descriptor) }
+
             var opened = stat()
             let isPlain = fstat(descriptor, &opened) == 0 && opened.st_mode & S_IFMT == S_IFREG && opened.st_nlink == 1
             return isPlain ? call(descriptor) : -1

@@ -6,9 +6,9 @@ import MartletSystemIO
 
 /// Finds the disks on which the store and k3s have their data.
 enum DiskInspector {
-    /// These keep neither owners nor the order of writes, or are on another machine.
+    /// These file systems cannot hold a store: they preserve neither owners nor the order of writes, or are remote.
     private static let unfitSystems = ["vfat", "exfat", "ntfs", "fuse", "nfs", "cifs", "smb", "ceph", "9p", "virtiofs"]
-    /// The unit hides these directories from the service, and people erase the last with k3s.
+    /// The unit hides these directories from the service, except for the last, which users erase together with k3s.
     private static let unfitDirectories = [
         "/home", "/root", "/usr", "/etc", "/boot", "/run", "/tmp", "/var/tmp", "/var/lib/rancher",
     ]
@@ -20,35 +20,39 @@ enum DiskInspector {
             disks.storeTarget = disks.isStoreTargetMissing ? link : HostFiles.resolved(HostPath.data)
             return disks
         }
+
+        // Continue only if the store would be on the system disk while k3s' data is on another.
         let system = device(of: parentDirectory(of: HostPath.data))
         let k3sDirectory = HostFiles.resolved(nearest(layout.k3sServer + "/db"))
         guard device(of: nearest(HostPath.data)) == system, device(of: k3sDirectory) != system, k3sDirectory != "/",
             let mount = mount(of: k3sDirectory), mount.point != "/"
         else { return disks }
         disks.k3sDirectory = k3sDirectory
+
         let closed = unfitDirectories + [HostFiles.resolved(layout.k3sData)]
         guard !unfitSystems.contains(where: mount.system.hasPrefix), isOpenToAll(mount.point),
             !closed.contains(where: { (mount.point + "/").hasPrefix($0 + "/") }),
             mount.point.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.".contains($0) })
         else { return disks }
+
         // A directory with files may be the store of an earlier disk.
         let candidates = (1...9).map { mount.point + "/martlet-store" + ($0 == 1 ? "" : "-\($0)") }
         disks.directoryBesideK3s = candidates.first { HostFiles.names(in: $0).isEmpty }
         return disks
     }
 
-    /// The mount that has the path, which must have no links.
+    /// Returns the mount that contains the path, which must have no symlinks.
     static func mount(of path: String) -> (point: String, system: String)? {
         let parts = path.split(separator: "/")
         let lines = ((try? HostFiles.read("/proc/self/mounts")) ?? "").split(separator: "\n")
         let mounts = lines.map { $0.split(separator: " ") }.filter {
             $0.count > 2 && parts.starts(with: $0[1].split(separator: "/"))
         }
-        // Of two at one point, the later hides the earlier.
+        // If two mounts have the same mount point, the later one hides the earlier.
         return mounts.reversed().max { $0[1].count < $1[1].count }.map { (String($0[1]), String($0[2])) }
     }
 
-    /// The room on the disk that has the path, or would get it.
+    /// Returns the free space on the disk that contains the path, or that would contain it.
     static func freeBytes(at path: String) -> UInt64 { (try? SystemFileSystem().freeBytes(nearest(path))) ?? .max }
 
     private static func nearest(_ path: String) -> String {

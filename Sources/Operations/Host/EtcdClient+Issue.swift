@@ -9,7 +9,9 @@ extension EtcdClient {
         let target = "/martlet/\(what)?seconds=\(ttl.nanoseconds / 1_000_000_000)\(query)"
         let response = try await send(
             HTTPClient.Request(method: "POST", target, body: []), timeout: configuration.requestTimeout)
-        // A port with TLS answers plain HTTP with this text. A gRPC call fails there with the address and advice.
+
+        // A TLS port responds to plain HTTP with this text. A gRPC call then fails with a better error, which has
+        // advice.
         if response.status == 400, response.text.hasPrefix("Client sent an HTTP request") { _ = try await status() }
         if response.status == 404 {
             throw CommandError.failure(

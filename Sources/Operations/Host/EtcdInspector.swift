@@ -30,6 +30,8 @@ package enum EtcdInspector {
     static func add(to host: inout HostFacts) async {
         let layout = host.layout
         var etcd = EtcdFacts()
+
+        // Get the members from the running etcd, or else from its files.
         if host.running.contains(.k3s), HostNetwork.listens("127.0.0.1", port: 2379),
             let list = try? await withClient(
                 [ownEndpoint], of: layout, { try await $0.memberList(isLinearizable: false) })
@@ -39,6 +41,8 @@ package enum EtcdInspector {
         } else {
             do { host.k3s.cluster = try readFiles(layout, into: &etcd) } catch { etcd.problem = "\(error)" }
         }
+
+        // Find the members that serve, and ask the first one about the cluster.
         let endpoints = (host.running.contains(.k3s) ? [ownEndpoint] : []) + etcd.others.map(\.clientURL)
         var served: [String] = []
         for endpoint in endpoints where HostNetwork.responding([endpoint]).contains(endpoint) {
@@ -53,10 +57,12 @@ package enum EtcdInspector {
                 }
             } catch { etcd.problem = "\(error)" }
         }
+
         etcd.silent = etcd.others.filter { !served.contains($0.clientURL) }.map(\.id)
         let reached = HostNetwork.responding(etcd.others.filter { !etcd.silent.contains($0.id) }.map(\.peerURL))
         etcd.unreached = etcd.others.filter { !reached.contains($0.peerURL) }.map(\.id)
         etcd.whereabouts = await whereabouts(of: etcd, layout)
+
         let member = HostFiles.resolved(layout.etcd) + "/member"
         etcd.innerMount = MountTable().points.first { ($0 + "/").hasPrefix(member + "/") }
         // k3s writes this file when its member learns of the removal.
@@ -67,7 +73,7 @@ package enum EtcdInspector {
         host.k3s.etcd = etcd
     }
 
-    /// The files of a copied disk name the original's member, which a removal would take out of the cluster.
+    /// Finds out whether this disk is a copy. A copy's files name the original's member, which must not be removed.
     private static func whereabouts(of etcd: EtcdFacts, _ layout: HostLayout) async -> EtcdFacts.Ownership {
         guard !etcd.others.isEmpty, let address = etcd.ownAddress, !HostNetwork.leadsHere(address) else { return .here }
         guard HostNetwork.listens(address, port: 2379) else { return .unknown }
@@ -79,6 +85,7 @@ package enum EtcdInspector {
         guard let stopped = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("it does not respond") }
         etcd.ownID = stopped.ownID.rawValue
         etcd.list(stopped.members.map(StoreFacts.Member.init))
+
         let scratch = parentDirectory(of: HostFiles.resolved(layout.etcd))
         guard let copy = try? stopped.copy(in: scratch) else { return nil }
         etcd.list(copy.members.map(StoreFacts.Member.init))
@@ -88,19 +95,22 @@ package enum EtcdInspector {
     private static func ask(_ client: EtcdClient, _ etcd: inout EtcdFacts) async throws -> ClusterFacts {
         etcd.list(try await client.memberList().members.map(StoreFacts.Member.init))
         etcd.hasQuorum = true
+
         let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
         etcd.alarms = Set(alarms.map { "\($0.alarm)".uppercased() }).sorted()
+
         var request = Etcdserverpb_RangeRequest()
         request.key = Data(nodes.utf8)
         request.rangeEnd = Data(KeyRange.prefixEnd(Array(nodes.utf8)))
         for node in try await client.range(request).kvs.compactMap({ ObjectHeader(Array($0.value)) }) {
-            // k3s notes its flags and the settings of its files there.
+            // k3s records its flags and the settings of its files in this annotation.
             let text = node.annotations["k3s.io/node-args"] ?? ""
             let words = (try? JSONValue(parsing: Array(text.utf8)))?.array?.compactMap(\.string) ?? []
             var k3s = K3sFacts()
             k3s.settings = K3sInspector.flagSettings(words[...])
             etcd.partialServers += k3s.partialRoles.map { (node.name, $0.name) }
         }
+
         return try await client.cluster()
     }
 }

@@ -5,12 +5,12 @@ import MartletSystemIO
 import MartletToolSupport
 import MartletTransportSecurity
 
-/// Changes of files that a power cut leaves done or undone.
+/// Reads and changes files. Each change is atomic, even if the power fails.
 package enum HostFiles {
     package static let serviceUser = "martlet"
     private static let files = SystemFileSystem()
 
-    /// Nil if the file does not exist.
+    /// Returns the file's text, or nil if the file does not exist.
     package static func read(_ path: String) throws -> String? {
         try bytes(path).map { String(decoding: $0, as: UTF8.self) }
     }
@@ -19,13 +19,14 @@ package enum HostFiles {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT || errno == ENOTDIR { return nil }
         defer { if descriptor >= 0 { close(descriptor) } }
+
         guard descriptor >= 0, let bytes = readToEnd(descriptor) else {
             throw CommandError.failure("cannot read \(path): \(errorText(errno))")
         }
         return bytes
     }
 
-    /// Nil after an error, and for more than 16 MiB.
+    /// Returns the remaining bytes. After an error, or at 16 MiB, it returns nil and `errno` has the reason.
     static func readToEnd(_ descriptor: Int32) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16 << 10)
@@ -34,6 +35,7 @@ package enum HostFiles {
             if count == 0 { return bytes }
             if count > 0 { bytes += chunk[..<count] } else if errno != EINTR { return nil }
         }
+
         errno = EFBIG
         return nil
     }
@@ -43,7 +45,7 @@ package enum HostFiles {
 
     package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
-    /// The path without links; the path itself if it leads nowhere.
+    /// Returns the path with all symlinks resolved, or unchanged if it cannot be resolved.
     package static func resolved(_ path: String) -> String {
         guard let real = realpath(path, nil) else { return path }
         defer { free(real) }
@@ -58,8 +60,9 @@ package enum HostFiles {
         let directory = parentDirectory(of: path)
         // The service and k3s' tools must be able to enter the directories.
         if !exists(directory) { try Program.run(["install", "-d", "-m", "0755", directory]) }
+
         try SecretFile.write(bytes, to: path, isSecret: isSecret)
-        // The shell's umask must not close a file to k3s' kubectl.
+        // The shell's umask must not make a file unreadable for k3s' kubectl.
         if !isSecret { chmod(path, 0o644) }
         try files.syncDirectory(directory)
     }
@@ -75,10 +78,12 @@ package enum HostFiles {
         let path = resolved(path)
         var about = stat()
         guard let text = try read(path), stat(path, &about) == 0 else { return }
+
         let lines: [String] = text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             guard let name = Settings.name(inLine: line), names.contains(name) else { return String(line) }
             return name == "ETCD_JOIN" ? "# ETCD_JOIN was removed by martletctl" : "# Set by martletctl now: \(line)"
         }
+
         try write(lines.joined(separator: "\n"), to: path, isSecret: true)
         chown(path, about.st_uid, about.st_gid)
         chmod(path, about.st_mode & 0o777)

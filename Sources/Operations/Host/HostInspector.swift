@@ -2,6 +2,11 @@
 // cannot disagree. It also has the small tools for files, programs and the member that the steps share.
 //
 // Owner thread: the command's task. Calls block.
+//
+// Invariants:
+// - The inspectors only collect facts. `MartletHostPlans` makes the decisions.
+// - `HostInspector.files` and `OwnHost` need neither systemd nor a running member.
+// - `HostInspector` does not access the current backup location unless a command names it, because a share may hang.
 
 import Glibc
 import MartletBackups
@@ -14,7 +19,7 @@ import MartletToolSupport
 package enum HostInspector {
     /// - Parameters:
     ///   - directories: The backup locations that the command's arguments name.
-    ///   - key: The recovery file that they bring.
+    ///   - key: The recovery file that the arguments name.
     ///   - readsStoppedStore: False for a command that may meet a damaged store, and does not keep its data.
     package static func facts(
         directories: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
@@ -23,12 +28,14 @@ package enum HostInspector {
         let saved = SetupRequest(savedOn: host)
         let key = key ?? saved.key
         let directories = directories + [saved.backupLocation].filter { $0 != host.record?.backupLocation }
+
         var active: Set<Unit> = []
         for unit in host.installed {
             let state = try UnitState(unit)
             if state.isRunning { host.running.insert(unit) }
             if state.isActive { active.insert(unit) }
         }
+
         try addK3s(to: &host, serves: active.contains(.k3s))
         host.disks = DiskInspector.facts(host.layout)
         if host.k3s.etcd != nil { await EtcdInspector.add(to: &host) }
@@ -38,18 +45,21 @@ package enum HostInspector {
                 keys: host.allKeys + (key?.keys ?? []))
             if let store = host.store, await StoreInspector.isCopy(store) { host.store?.isCopy = true }
         }
+
         for record in (host.store?.contents?.servers ?? [])
             + [host.recoveryFile(.inheritance)?.server].compactMap({ $0 })
         {
             try addFiles(of: record, to: &host)
         }
+
         if !host.running.contains(.martlet) {
-            // k3s' etcd gives them up.
+            // k3s' etcd releases the ports when k3s is stopped, so they do not count as taken.
             let ports = host.k3s.etcd != nil && host.running.contains(.k3s) ? [] : [2379, 2380]
             host.takenPorts = ports.filter { HostNetwork.listens("127.0.0.1", port: $0) }
             let layout = host.layout
             if readsStoppedStore { host.store?.cluster = StoreInspector.clusterInFiles(layout) }
         }
+
         // The host's present location is left alone, because it may hang.
         let present = host.record?.backupLocation
         for case let path? in directories + [host.settings[Settings.location]].filter({ $0 != present })
@@ -64,6 +74,7 @@ package enum HostInspector {
             // Trouble with the next backups must not keep a restored cluster down.
             host.directories[path]?.problem = nil
         }
+
         host.hasSQLiteLibrary = dlopen("libsqlite3.so.0", RTLD_LAZY) != nil
         host.hasCurlLibrary = dlopen("libcurl.so.4", RTLD_LAZY) != nil
         host.freshKey = try Self.key(AgeIdentity(bytes: AgeIdentity.randomBytes()))
@@ -73,27 +84,31 @@ package enum HostInspector {
 
     /// The facts that need neither systemd nor the member.
     ///
-    /// - Parameter root: stands before every path; empty except in tests.
+    /// - Parameter root: A prefix for every path; empty except in tests.
     package static func files(root: String = "") throws -> HostFacts {
         var host = HostFacts()
         host.fullHostName = HostNetwork.fullHostName
         host.hostName = HostNetwork.hostName
         host.addresses = HostNetwork.addresses
         host.now = Int64(UTCTime.now)
+
         host.k3s = try K3sInspector.facts(root: root)
         host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
             HostNetwork.addresses(of: $0.value).first
         }
+
         for file in HostFile.allCases { host.files[file] = try HostFiles.read(root + host.layout.path(file)) }
         for file in [HostFile.identity, .recovery, .inheritance, .request] {
             host.keys[file] = try host.files[file].map { try keys(in: $0, of: file.rawValue) }
         }
+
         for unit in Unit.allCases where ServiceSettings(unit.rawValue, root: root).hasUnit {
-            // An agent may have the server's name for its unit.
+            // An agent's unit may also be named k3s.service.
             let role: Unit = unit == .k3s && host.k3s.program == nil ? .k3sAgent : unit
             host.installed.insert(role)
             if ServiceSettings.isEnabled(unit.rawValue, root: root) { host.enabled.insert(role) }
         }
+
         try addService(ServiceSettings(Unit.martlet.rawValue, root: root), to: &host)
         return host
     }
@@ -119,7 +134,7 @@ package enum HostInspector {
     package static func addFiles(of record: ServerRecord?, to host: inout HostFacts) throws {
         let layout = host.layout
         for path in (record?.files ?? []).map({ $0.path(on: layout) }) {
-            // What cannot be read is still there, and so is not overwritten.
+            // An unreadable file is noted as empty, so that it is not overwritten.
             host.note(file: path, HostFiles.exists(path) ? (try? HostFiles.bytes(path)) ?? [] : nil)
             let inServer = NamedFiles.usersPaths(of: path, in: layout.k3sServer, k3s: host.k3s)
             host.k3s.usersFiles = (host.k3s.usersFiles + inServer).distinct
@@ -142,12 +157,14 @@ package enum HostInspector {
     }
 
     private static func addService(_ service: ServiceSettings, to host: inout HostFacts) throws {
+        // Reading the file again throws the error that names the cause.
         if let path = service.unreadable { _ = try HostFiles.read(path) }
         host.unitSettings = service.environment
         host.extraArguments = service.command.dropFirst().filter { $0 != "--default-data-dir=" + HostPath.data }
         host.handMade = service.files.filter {
             ![HostFile.settings.rawValue, HostPath.oneTimeSettings].contains($0.file)
         }
+
         for path in Settings.attachments.compactMap({ host.settings[$0] }) {
             host.attachments[path] = try HostFiles.read(path)
         }
@@ -163,13 +180,15 @@ package enum HostInspector {
         }
         if serves { host.k3s.hasRun = true }
         host.k3s.usersFiles = NamedFiles(of: host).inServer
+
         guard host.k3s.hasSQLite, !host.isK3sAttached || host.state.progress != .idle else { return }
-        // k3s may write the file meanwhile.
+        // k3s may be writing the database, so the read is tried three times.
         for _ in 0..<3 where host.k3s.cluster == nil {
             host.k3s.cluster = KineFile.peek(at: host.layout.sqlite, key: HostKey.systemNamespace).map {
                 ClusterFacts(namespace: $0.value, keyCount: Int64($0.keyCount))
             }
         }
+
         guard serves, !host.isK3sAttached else { return }
         host.k3s.servedUID = try? K3sInspector.servedUID(of: host.k3s, seconds: 5).get()
         if host.k3s.servedUID == "" { host.k3s.servedUID = nil }

@@ -3,21 +3,23 @@ import MartletHostPlans
 import MartletIOInterfaces
 import MartletToolSupport
 
-/// Lets one command at a time change this host. The programs that it starts inherit the lock, so that a repetition after
-/// a kill does not run beside them.
+/// Lets one command at a time change this host. Child processes inherit the lock, so a rerun after a kill waits until
+/// they have exited.
 package enum HostLock {
-    /// Holds the lock until the process ends.
+    /// Takes the lock, and holds it until the process exits.
     package static func take(beforeWaiting: () -> Void) throws {
         let descriptor = open(HostPath.lock, O_RDWR | O_CREAT, 0o600)
         guard descriptor >= 0 else { throw CommandError.failure("\(HostPath.lock): \(errorText(errno))") }
         guard flock(descriptor, LOCK_EX | LOCK_NB) != 0 else { return }
+
         beforeWaiting()
         while flock(descriptor, LOCK_EX) != 0 {
             guard errno == EINTR else { throw CommandError.failure("\(HostPath.lock): \(errorText(errno))") }
         }
     }
 
-    /// Keeps the commands waiting until the process ends. Returns false if one runs.
+    /// Takes a shared lock, which keeps commands waiting until the process exits. Returns false if a command is
+    /// running.
     package static func share() -> Bool {
         let descriptor = open(HostPath.lock, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         return descriptor >= 0 && flock(descriptor, LOCK_SH | LOCK_NB) == 0

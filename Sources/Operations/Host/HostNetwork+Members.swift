@@ -5,8 +5,8 @@ import NIOPosix
 import Synchronization
 
 extension HostNetwork {
-    /// The peer URLs at which a member of this host's cluster may listen. Only a certificate of another CA proves that
-    /// the listener is none, such as the embedded etcd of a new host that has a dead member's address.
+    /// Returns the peer URLs at which a member of this host's cluster may be listening. A listener is ruled out only if
+    /// its certificate is from another CA, as with the embedded etcd of a new host at a dead member's address.
     package static func respondingMembers(
         _ urls: [String], rootFile: String = StoreConnector.keyDirectory + "peer-ca.crt"
     ) async -> Set<String> {
@@ -15,17 +15,20 @@ extension HostNetwork {
         return found
     }
 
-    /// The check is part of the handshake, because etcd with TLS 1.2 completes none with a caller that has no certificate.
+    /// Checks the certificate during the handshake, because etcd with TLS 1.2 completes no handshake with a client that
+    /// has no certificate.
     private static func showsOtherCA(at text: String, rootFile: String) async -> Bool {
         var tls: TLSConfiguration = .client()
         tls.trustedCAFile = rootFile
         guard let url = try? ServerURL(text), url.isSecure, let source = try? TLSContextSource(tls) else {
             return false
         }
+
         let isOther = Mutex<Bool>(false)
         let security: PipelineSecurity = .client(source, serverName: url.host) { failure in
             if failure.isOfUnknownCA { isOther.withLock { $0 = true } }
         }
+
         var configuration = ClientConfiguration()
         configuration.connectTimeout = .seconds(Int64(dialSeconds))
         let channel: RPCChannel? = try? await RPCChannel.connect(

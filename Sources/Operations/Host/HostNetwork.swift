@@ -1,7 +1,7 @@
 import Glibc
 import MartletHostPlans
 
-/// This host's name and addresses, and who listens elsewhere.
+/// This host's name and addresses, and checks for listeners on other hosts.
 package enum HostNetwork {
     /// The interfaces of pods and containers, whose addresses other hosts cannot reach.
     private static let innerPrefixes = ["lo", "cni", "flannel", "docker", "veth", "kube", "cilium", "cali", "br-"]
@@ -15,22 +15,25 @@ package enum HostNetwork {
         return text(bytes)
     }
 
-    /// Those of the default route's interface come first, and IPv4 before IPv6.
+    /// This host's addresses. IPv4 comes before IPv6, and within each the default route's interface comes first.
     package static var addresses: [String] { addresses(of: nil) }
 
-    /// - Parameter interface: Nil for all that other hosts can reach.
+    /// - Parameter interface: Nil for all interfaces that other hosts can reach.
     static func addresses(of interface: String?) -> [String] {
         let routes = ((try? HostFiles.read("/proc/net/route")) ?? "").split(separator: "\n")
         let outer = routes.map { $0.split(separator: "\t") }.first { $0.count > 1 && $0[1] == "00000000" }?.first
+
         var list: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&list) == 0, let first = list else { return [] }
         defer { freeifaddrs(list) }
+
         var found: [(rank: Int, address: String)] = []
         for entry in sequence(first: first, next: { $0.pointee.ifa_next }) {
             let name = String(cString: entry.pointee.ifa_name)
             guard let address = entry.pointee.ifa_addr,
                 interface.map({ $0 == name }) ?? (name[...] == outer || !innerPrefixes.contains(where: name.hasPrefix))
             else { continue }
+
             let isIPv4 = Int32(address.pointee.sa_family) == AF_INET
             let size = isIPv4 ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size
             var bytes = [CChar](repeating: 0, count: 128)
@@ -40,10 +43,11 @@ package enum HostNetwork {
             else { continue }
             found.append(((isIPv4 ? 0 : 2) + (name[...] == outer ? 0 : 1), text(bytes)))
         }
+
         return found.sorted { $0.rank < $1.rank }.map(\.address)
     }
 
-    /// The URLs at which something takes a connection.
+    /// Returns the URLs that accept a TCP connection.
     package static func responding(_ urls: [String]) -> Set<String> {
         Set(urls).filter { url in
             guard let host = MemberURL.host(of: url), let port = url.split(separator: ":").last.flatMap({ Int($0) })
@@ -58,23 +62,27 @@ package enum HostNetwork {
         var list: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(host, "\(port)", &hints, &list) == 0, let first = list else { return false }
         defer { freeaddrinfo(list) }
+
         return sequence(first: first, next: { $0.pointee.ai_next }).contains { entry in
             let descriptor = socket(entry.pointee.ai_family, entry.pointee.ai_socktype, 0)
             guard descriptor >= 0 else { return false }
             defer { close(descriptor) }
+
             var limit = timeval(tv_sec: dialSeconds, tv_usec: 0)
             setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
             return connect(descriptor, entry.pointee.ai_addr, entry.pointee.ai_addrlen) == 0
         }
     }
 
-    /// False if the name or address leads only to other machines. A socket can be bound only to an own address.
+    /// Returns whether the name or address belongs to this host. It binds a socket, which works only with a local
+    /// address.
     package static func leadsHere(_ host: String) -> Bool {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(host, "0", &hints, &list) == 0, let first = list else { return false }
         defer { freeaddrinfo(list) }
+
         return sequence(first: first, next: { $0.pointee.ai_next }).contains { entry in
             let descriptor = socket(entry.pointee.ai_family, entry.pointee.ai_socktype, 0)
             guard descriptor >= 0 else { return false }
@@ -83,7 +91,7 @@ package enum HostNetwork {
         }
     }
 
-    /// Takes connections at each of this host's addresses whose port is free, until the descriptors are closed.
+    /// Listens on each of this host's addresses at which the port is free. The caller closes the returned descriptors.
     package static func listen(port: Int) -> [Int32] {
         addresses.compactMap { address in
             var hints = addrinfo()
@@ -91,6 +99,7 @@ package enum HostNetwork {
             var list: UnsafeMutablePointer<addrinfo>?
             guard getaddrinfo(address, "\(port)", &hints, &list) == 0, let entry = list?.pointee else { return nil }
             defer { freeaddrinfo(list) }
+
             let descriptor = socket(entry.ai_family, entry.ai_socktype | Int32(SOCK_CLOEXEC.rawValue), 0)
             var isOn: Int32 = 1
             setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))

@@ -18,26 +18,33 @@ package enum K3sInspector {
 
     /// The facts that need no process.
     ///
-    /// - Parameter root: stands before every path; empty for this host.
+    /// - Parameter root: A prefix for every path; empty except in tests.
     static func facts(root: String) throws -> K3sFacts {
         let unit = ServiceSettings(Unit.k3s.rawValue, root: root)
+
+        // Reading the file again throws the error that names the cause.
         if let path = unit.unreadable { _ = try HostFiles.read(path) }
+
         var k3s = K3sFacts()
         let command = command(of: unit)
         if unit.hasUnit, !command.contains("agent") { k3s.program = command.first ?? "k3s" }
+
         let (variables, flags) = (variableSettings(of: unit), flagSettings(command.dropFirst()))
-        // Here alone the variable overrides the flag.
+        // `config` is the only setting whose variable overrides its flag.
         let named = [variables.last { $0.name == "config" }, flags.first { $0.name == "config" }]
         k3s.settingsFile = named.compactMap { $0?.value }.first { !$0.isEmpty } ?? HostPath.k3sSettings
         k3s.settings = variables + (try fileSettings(k3s.settingsFile, root: root)) + flags
+
         for index in k3s.settings.indices where k3s.settings[index].name.hasSuffix("token-file") {
             let path = k3s.settings[index].value
             if path.hasPrefix("/") { k3s.tokenFiles.append(path) }
             k3s.settings[index].values = [path.isEmpty ? "" : try HostFiles.read(root + path) ?? ""]
         }
+
         k3s.hasElectionVariables = (unit.usersNames + unit.files.flatMap(\.settings.values.keys)).contains {
             $0.hasPrefix("CATTLE_ELECTION_") || $0 == "CATTLE_DEV_MODE"
         }
+
         var layout = HostLayout()
         layout.k3sData = root + k3s.dataDirectory
         let token = try HostFiles.read(layout.k3sServer + "/token").map(HostRecord.secret(ofK3sToken:))
@@ -52,10 +59,11 @@ package enum K3sInspector {
         k3s.renamedUnit = HostFiles.names(in: root + "/etc/systemd/system").first {
             $0.hasPrefix("k3s-") && $0.hasSuffix(".service") && Unit(rawValue: $0) == nil
         }
+
         return k3s
     }
 
-    /// The words from k3s' program on, even if a shell starts it.
+    /// Returns k3s' command line, beginning with its binary, even if a shell starts it.
     private static func command(of unit: ServiceSettings) -> [String] {
         let isShell = ["sh", "bash"].contains(unit.command.first?.split(separator: "/").last)
         let words = isShell ? unit.command.flatMap { Settings.words($0[...]) } : unit.command
@@ -85,9 +93,11 @@ package enum K3sInspector {
             guard word.hasPrefix("-") else { continue }
             let parts = word.drop { $0 == "-" }.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let name = shortFlags[String(parts[0])] ?? String(parts[0])
-            // A server takes no other words than flags, so a flag that one follows has it as its value.
+
+            // A server takes no positional arguments, so a plain word after a flag is that flag's value.
             let hasNext = rest.first.map { !$0.hasPrefix("-") || name.hasSuffix("-arg") } ?? false
             let value = parts.count == 2 ? String(parts[1]) : hasNext ? rest.removeFirst() : "true"
+
             var setting = K3sFacts.Setting(origin: K3sFacts.unitOrigin, name: name, value: value)
             setting.source = .flag
             setting.appends = true
@@ -103,12 +113,14 @@ package enum K3sInspector {
         let more = HostFiles.names(in: root + main + ".d").filter {
             $0.lowercased().hasSuffix(".yaml") || $0.lowercased().hasSuffix(".yml")
         }
+
         return try ([main] + more.map { "\(main).d/\($0)" }).flatMap { path -> [K3sFacts.Setting] in
             let bytes = try HostFiles.bytes(root + path) ?? []
             let entries: [(name: String, value: YAMLNode)]
             do { entries = try Self.entries(in: bytes) } catch {
                 throw CommandError.failure("k3s cannot read \(path): \(error)")
             }
+
             return entries.map { entry in
                 let appends = entry.name.hasSuffix("+")
                 let name = String(entry.name.dropLast(appends ? 1 : 0))
@@ -125,6 +137,7 @@ package enum K3sInspector {
     private static func entries(in bytes: [UInt8]) throws -> [(name: String, value: YAMLNode)] {
         guard let mapping = try YAMLNode.documents(in: try YAMLNode.text(decoding: bytes)).first else { return [] }
         let members = try mapping.members() ?? []
+
         let written: [(name: String, value: YAMLNode)] = (mapping.entries ?? []).compactMap { entry in
             members.first { $0.name == entry.key.text }.map { ($0.name, entry.value) }
         }
@@ -132,11 +145,11 @@ package enum K3sInspector {
         return merged.map { ($0.name, $0.value) } + written
     }
 
-    // MARK: The program
+    // MARK: The k3s binary
 
-    /// Such as `v1.36.1+k3s1`; empty if it is unknown.
+    /// Returns the release, such as `v1.36.1+k3s1`; empty if it is unknown.
     static func release(of program: String) throws -> String {
-        // The first line is such as `k3s version v1.36.1+k3s1 (0123abcd)`.
+        // The first line looks like `k3s version v1.36.1+k3s1 (0123abcd)`.
         let words = try Program.attempt([program, "--version"]).output.split(whereSeparator: \.isWhitespace)
         return String(words.first { $0.hasPrefix("v1.") } ?? "")
     }
@@ -151,6 +164,7 @@ package enum K3sInspector {
             "KUBECONFIG": HostFiles.exists(kubeconfig) ? kubeconfig : "", "K3S_CONFIG_FILE": k3s.settingsFile,
             "K3S_DATA_DIR": k3s.dataDirectory,
         ]
+
         let usual = ["", HostPath.k3sSettings, HostPath.k3sData]
         return try Program.attempt(
             ["timeout", "\(2 * seconds + 30)", k3s.program ?? "k3s", "kubectl", "--request-timeout=\(seconds)s"]
@@ -158,11 +172,11 @@ package enum K3sInspector {
             settings: Settings(variables.filter { !usual.contains($0.value) }))
     }
 
-    /// The UID of the cluster that k3s serves, or why it does not tell.
+    /// Returns the UID of the cluster that k3s serves, or kubectl's error.
     package static func servedUID(of k3s: K3sFacts, seconds: Int = 20) throws -> Result<String, CommandError> {
         let question = ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}"]
         let (status, output) = try kubectl(question, of: k3s, seconds: seconds)
-        // Warnings come first.
+        // kubectl may print warnings before the UID.
         let last = output.split(whereSeparator: \.isNewline).last ?? ""
         return status == 0 ? .success(String(last)) : .failure(.failure(output))
     }

@@ -2,7 +2,7 @@
 package struct MountTable {
     package struct Mount: Equatable {
         package let point: String
-        /// Such as `ext4` or `nfs4`.
+        /// The file system's type, such as `ext4` or `nfs4`.
         package let type: String
         /// True for a disk of this host that is mounted as a whole.
         let isDevice: Bool
@@ -32,6 +32,7 @@ package struct MountTable {
                 point: Self.path(fields[4]), type: String(fields[dash + 1]),
                 isDevice: fields[3] == "/" && fields[dash + 2].hasPrefix("/dev/"))
         }
+
         planned = fstab.split(whereSeparator: \.isNewline).compactMap { line in
             let fields = line.split(whereSeparator: \.isWhitespace)
             return fields.count > 1 && !fields[0].hasPrefix("#") && fields[1].hasPrefix("/")
@@ -41,7 +42,7 @@ package struct MountTable {
 
     /// Reads this host's tables.
     ///
-    /// - Parameter root: Stands before their paths; empty except in tests.
+    /// - Parameter root: A prefix for the tables' paths; empty except in tests.
     package init(root: String = "") {
         func text(_ path: String) -> String { (try? HostFiles.read(root + path)) ?? "" }
         self.init(mountInfo: text("/proc/self/mountinfo"), fstab: text("/etc/fstab"))
@@ -54,7 +55,7 @@ package struct MountTable {
         location.hasPrefix("/") && mount(of: location)?.isOfThisHost == true
     }
 
-    /// The file system that has a path without links.
+    /// Returns the mount that contains the path, which must have no symlinks.
     package func mount(of path: String) -> Mount? {
         mounts.filter { Self.isInside(path, $0.point) }.reversed().max { $0.point.count < $1.point.count }
     }
@@ -67,8 +68,9 @@ package struct MountTable {
         let absent = planned.filter { Self.isInside(path, $0) && $0.count > present.count }
         // The disk may have moved to a directory further up, but not to the root.
         let isLost = known.count > present.count && mount(of: known)?.point == "/"
+
         return (absent + (isLost ? [known] : [])).first { point in
-            // The kernel lists mount points without links.
+            // The kernel lists mount points with their symlinks resolved.
             let real = HostFiles.resolved(point)
             return !mounts.contains { $0.point == real }
         }
@@ -78,7 +80,7 @@ package struct MountTable {
         path.split(separator: "/").starts(with: directory.split(separator: "/"))
     }
 
-    /// Both tables write a blank as `\040`.
+    /// Decodes a path. Both tables use octal escapes, such as `\040` for a space.
     private static func path(_ field: Substring) -> String {
         let parts = field.split(separator: "\\", omittingEmptySubsequences: false)
         let rest = parts.dropFirst().map { part in

@@ -8,8 +8,9 @@ import MartletSystemIO
 ///
 /// They go to `DIRECTORY.before.TIME`. The directory itself stays, with its owner, so that new data is on the same
 /// disk.
-/// In k3s' directories, mount points, the symlinks to other disks and the user's files stay too. What a mounted disk
-/// contains goes to `martlet.before.TIME` on that disk, so that each move is one rename and needs no room.
+///
+/// In k3s' directories, mount points, the symlinks to other disks and the user's files stay too. The content of a
+/// mounted disk goes to `martlet.before.TIME` on that disk, so that each move is one rename and needs no free space.
 package struct MovedFiles {
     /// Some entries of one directory.
     private struct Move {
@@ -61,12 +62,13 @@ package struct MovedFiles {
             let names = HostFiles.names(in: move.target).filter(move.takes)
             if !names.isEmpty { try Self.rename(names, from: move.target, to: move.source) }
         }
-        // The deepest first. A directory that is not empty stays.
+
+        // Remove the deepest directories first. A directory that is not empty stays.
         for target in moves.map(\.target).sorted(by: { $0.count > $1.count }) { rmdir(target) }
         for target in targets { try SystemFileSystem().syncDirectory(parentDirectory(of: target)) }
     }
 
-    /// Which entries below k3s' directory `server` cannot simply be moved.
+    /// Decides which entries below k3s' directory `server` can be moved as a whole.
     private struct Tree {
         enum Treatment {
             case move
@@ -85,14 +87,17 @@ package struct MovedFiles {
             let full = "\(server)/\(path)"
             var about = stat()
             guard lstat(full, &about) == 0 else { return .move }
+
             let isLink = about.st_mode & S_IFMT == S_IFLNK
             let real = HostFiles.resolved(full)
             let isMount = !isLink && mounts.contains(real)
             if K3sServerFiles.directories.contains(path), isLink || isMount { return .enterDisk }
+
             // Another symlink or mount may lead to files that are not k3s', so nothing behind it is moved.
             if isMount || kept.contains(path) || isLink && path == K3sServerFiles.snapshots { return .stay }
             let hasKept = kept.contains { $0.hasPrefix(path + "/") }
             if isLink { return hasKept ? .stay : .move }
+
             let inner = (K3sServerFiles.directories + [K3sServerFiles.snapshots]).filter { $0.hasPrefix(path + "/") }
             let hasFixture =
                 mounts.contains { $0.hasPrefix(real + "/") } || inner.contains { treatment(of: $0) != .move }
@@ -102,7 +107,8 @@ package struct MovedFiles {
 
     /// - Parameters:
     ///   - names: Nil for all entries.
-    ///   - place: The target for this directory, and the top of that target; nil to choose one on the directory's disk.
+    ///   - destination: The target for this directory, and the top of that target; nil to choose one on the directory's
+    ///     disk.
     private mutating func empty(
         _ directory: String, of names: [String]?, in tree: Tree, below destination: (target: String, top: String)?
     ) throws {
@@ -110,16 +116,19 @@ package struct MovedFiles {
         let own = unused(
             tree.mounts.contains(source) ? "\(source)/\(Self.innerPrefix)\(time)" : "\(source).before.\(time)")
         let (target, top) = destination ?? (own, own)
+
         let listed = names ?? HostFiles.names(in: source)
         let entries = listed.filter { !Self.isForeign($0) }.map { name in
             let path = directory.isEmpty ? name : "\(directory)/\(name)"
             return (name: name, path: path, treatment: tree.treatment(of: path))
         }
-        // Directories come before tokens, as in the order of the names.
+
+        // Subdirectories are emptied first, so that k3s' tokens are still moved last.
         for entry in entries where entry.treatment == .enter || entry.treatment == .enterDisk {
             let inner = entry.treatment == .enter ? (target: "\(target)/\(entry.name)", top: top) : nil
             try empty(entry.path, of: nil, in: tree, below: inner)
         }
+
         let staying = entries.filter { $0.treatment != .move }.map(\.name)
         let move = Move(source: source, target: target) { name in
             (names?.contains(name) ?? true) && !staying.contains(name) && !Self.isForeign(name)
@@ -136,7 +145,7 @@ package struct MovedFiles {
         if !names.isEmpty {
             try Program.run(["install", "-d", "-m", "0700", top, move.target])
             do { try Self.rename(names, from: move.source, to: move.target) } catch {
-                // Between two disks, the room can end after some of the entries.
+                // A move between two disks can run out of space after some of the entries.
                 let gone = names.filter { !HostFiles.names(in: move.source).contains($0) }
                 if !gone.isEmpty { try Self.rename(gone, from: move.target, to: move.source) }
                 throw error

@@ -7,32 +7,34 @@ import MartletPrimitives
 struct NamedFiles {
     struct File {
         let role: ServerRecord.File.Role
-        /// As k3s opens it: absolute, but perhaps with `..`.
+        /// The path as k3s opens it. It is absolute, but may contain `..`.
         let given: String
-        /// Without `.` and `..`.
+        /// The path without `.` and `..`.
         let path: String
-        /// The directories that `given` leaves again.
+        /// The directories that precede a `..` in `given`.
         let passed: [String]
         /// Nil for a file that a record cannot hold.
         let content: [UInt8]?
     }
 
-    /// k3s writes these files. A token's file is saved as the token.
+    /// The settings whose files are not saved. k3s writes most of them, and a token file is saved as the token.
     private static let outputs = [
         "log", "write-kubeconfig", "kubeconfig-output", "audit-log-path", "log-file", "token-file", "agent-token-file",
     ]
-    /// What another file names there is made anew on every machine, or changes all the time.
+    /// Files in these directories are created anew on every machine, or change constantly. References to them in other
+    /// files are not followed.
     private static let transient = ["/proc/", "/sys/", "/dev/", "/run/", "/var/run/", "/var/log/"]
 
-    /// Those of shared settings come first, then those of registries, and then those of this machine.
+    /// The files of shared settings come first, then those of registries, and then those of this machine.
     private(set) var files: [File] = []
     private let k3s: K3sFacts
     private let server: String
     private let root: String
 
-    /// - Parameter root: Stands before every path; empty except in tests.
+    /// - Parameter root: A prefix for every path; empty except in tests.
     init(of host: HostFacts, root: String = "") {
         (k3s, server, self.root) = (host.k3s, host.layout.k3sServer, root)
+
         let named = Self.paths(in: k3s.recordedSettings, from: server)
         for (role, path) in named where role == .policy { add(role, path) }
         add(.registry, k3s.setting("private-registry")?.value ?? HostPath.k3sRegistries)
@@ -50,12 +52,14 @@ struct NamedFiles {
         entries(of: path, in: server, root: root).filter { !K3sServerFiles.isOwn($0, encrypts: k3s.encryptsSecrets) }
     }
 
-    /// A setting may spell a directory through other symlinks than k3s does, and the file may be a symlink itself.
+    /// Returns the entries of `db`, `cred` and `tls` to which a path leads. A setting may reach a directory through
+    /// other symlinks than k3s does, and the file may be a symlink itself.
     private static func entries(of path: String, in server: String, root: String) -> [String] {
         let (parent, name) = (parentDirectory(of: root + path), path.split(separator: "/").last ?? "")
         let spellings = [
             root + normalized(path).path, "\(HostFiles.resolved(parent))/\(name)", HostFiles.resolved(root + path),
         ]
+
         return K3sServerFiles.ofCluster.flatMap { directory -> [String] in
             let full = "\(root)\(server)/\(directory)"
             return [full, HostFiles.resolved(full)].flatMap { base in
@@ -64,7 +68,7 @@ struct NamedFiles {
         }.distinct
     }
 
-    /// The content of a file that a record can hold; nil for a program, and if it is too large or unreadable.
+    /// Returns the content of a file for a record; nil if it is an executable, too large or unreadable.
     static func content(at path: String, sizeBytes: Int) -> [UInt8]? {
         guard sizeBytes <= ServerRecord.filesBytesMax, let content = try? HostFiles.bytes(path),
             !content.starts(with: "#!".utf8), !content.starts(with: "\u{7f}ELF".utf8)
@@ -81,12 +85,15 @@ struct NamedFiles {
     private mutating func add(_ role: ServerRecord.File.Role, _ given: String) {
         let (path, passed) = Self.normalized(given)
         guard !files.contains(where: { $0.path == path }), let size = Self.sizeBytes(at: root + given) else { return }
-        // k3s takes its own files from its data.
+
+        // k3s restores its own files from its datastore, so they need not be saved.
         var entries = Self.entries(of: given, in: server, root: root)
         if path.hasPrefix(server + "/") { entries.append(String(path.dropFirst(server.count + 1))) }
         guard !entries.contains(where: { K3sServerFiles.isOwn($0, encrypts: k3s.encryptsSecrets) }) else { return }
+
         let content = Self.content(at: root + given, sizeBytes: size)
         files.append(File(role: role, given: given, path: path, passed: passed, content: content))
+
         let text = String(decoding: content ?? [], as: UTF8.self)
         for inner in Self.paths(in: text, from: parentDirectory(of: given))
         where !Self.transient.contains(where: inner.hasPrefix) {
@@ -94,7 +101,7 @@ struct NamedFiles {
         }
     }
 
-    /// All that may be a path in a setting. The components run in k3s' directory `server`.
+    /// Returns every word in the settings that may be a path. The components run in k3s' directory `server`.
     private static func paths(in settings: [String: [String]], from server: String)
         -> [(role: ServerRecord.File.Role, path: String)]
     {
@@ -105,7 +112,8 @@ struct NamedFiles {
                 let parts =
                     isArgument ? value.drop { $0 == "-" }.split(separator: "=", maxSplits: 1) : [name[...], value[...]]
                 guard parts.count == 2, !outputs.contains(String(parts[0])) else { continue }
-                // Such as `tls-sni-cert-key=a.crt,a.key:example.com`.
+
+                // A value can contain several paths, as in `tls-sni-cert-key=a.crt,a.key:example.com`.
                 let words = ([parts[1]] + parts[1].split { $0 == "," || $0 == ":" }).map { String($0) }.distinct
                 let role: ServerRecord.File.Role = SharedSettings.isShared(value, of: name) ? .policy : .machine
                 found += words.filter { isArgument || $0.hasPrefix("/") }.map { (role, absolute($0, from: server)) }
@@ -114,8 +122,8 @@ struct NamedFiles {
         return found
     }
 
-    /// All that may be a path in a file of YAML or JSON: each absolute word, and each line's value, which may have
-    /// blanks or be relative to the file.
+    /// Returns everything in a YAML or JSON file that may be a path: each word that begins with a slash, and each
+    /// line's value, which may contain spaces or be relative to the file.
     private static func paths(in text: String, from directory: String) -> [String] {
         let lines = text.split(whereSeparator: \.isNewline).map(\.trimmed).filter { !$0.hasPrefix("#") }
         return lines.flatMap { line -> [String] in

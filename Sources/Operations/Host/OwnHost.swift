@@ -15,9 +15,9 @@ package struct OwnHost {
         package var keyFile = ""
     }
 
-    /// Stands before every path; empty except in tests.
+    /// A prefix for every path; empty except in tests.
     package let root: String
-    /// Nil unless `setup`, `join` or `restore` has made this host.
+    /// Nil unless `setup`, `join` or `restore` has configured this host.
     package let record: HostRecord?
 
     package init(root: String = "") {
@@ -62,14 +62,16 @@ package struct OwnHost {
         }
     }
 
-    /// The way to a service that was set up by hand; nil if the default endpoint is that way, or none is known.
+    /// The flags that reach a service that was set up by hand; nil if the default endpoint works, or if none is known.
     package var accessBySettings: Access? {
         let service = self.service
         let urls = service.urls("listen-client-urls")
         if urls.contains(where: { $0.scheme == .http && $0.isSameServer(as: .localhost(port: 2379)) }) { return nil }
+
         let secure = urls.first { $0.scheme == .https }.map { Self.access(to: $0, service) }
-        // The certificate comes first, because it also names a user.
+        // An endpoint with a certificate is preferred, because the certificate also names a user.
         if let secure, !secure.certificateFile.isEmpty, Glibc.access(root + secure.keyFile, R_OK) == 0 { return secure }
+
         let plain = urls.first { $0.scheme == .unix } ?? urls.first { $0.scheme == .http }
         return plain.map { Access(endpoint: $0.dialled) } ?? secure
     }
@@ -100,10 +102,12 @@ package struct OwnHost {
                 endpoint: url.dialled, caFile: directory + "ca.crt", certificateFile: directory + "client.crt",
                 keyFile: directory + "client.key")
         }
-        // Such a certificate may name only the advertised host.
+
+        // The user's own server certificate may name only the advertised host.
         let advertised = service.urls("advertise-client-urls").first { $0.scheme == .https } ?? url
         let authority = service.setting("trusted-ca-file")
         guard !authority.isEmpty else { return Access(endpoint: advertised.dialled) }
+
         let directory = parentDirectory(of: authority)
         return Access(
             endpoint: advertised.dialled, caFile: authority, certificateFile: directory + "/client.crt",
@@ -122,7 +126,7 @@ extension ServiceSettings {
 }
 
 extension ServerURL {
-    /// True if both URLs have one address, or one port of this machine.
+    /// Returns whether both URLs have the same address, or the same port on loopback.
     package func isSameServer(as other: ServerURL) -> Bool {
         guard case .tcp(_, let port) = address, case .tcp(_, let otherPort) = other.address else {
             return address == other.address

@@ -20,6 +20,7 @@ package enum Program {
         }
         environment.merge(settings.values) { $1 }
         environment.merge(["PATH": searchPath, "HOME": "/root", "LC_ALL": "C.UTF-8"]) { $1 }
+
         // `env` finds the program on the new PATH.
         let arguments = (["/usr/bin/env"] + words).map { strdup($0) }
         let assignments = environment.map { strdup("\($0)=\($1)") }
@@ -28,13 +29,15 @@ package enum Program {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else { throw CommandError.failure("pipe: \(errorText(errno))") }
         defer { close(ends[0]) }
+
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
         for stream: Int32 in [1, 2] { posix_spawn_file_actions_adddup2(&actions, ends[1], stream) }
         for end in ends { posix_spawn_file_actions_addclose(&actions, end) }
-        // The threads of tasks block all signals.
+
+        // The threads that run tasks block all signals, and the child must not inherit that mask.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
@@ -46,6 +49,7 @@ package enum Program {
         let error = posix_spawn(&child, "/usr/bin/env", &actions, &attributes, arguments + [nil], assignments + [nil])
         close(ends[1])
         guard error == 0 else { throw CommandError.failure("cannot run \(words[0]): \(errorText(error))") }
+
         let output = String(decoding: HostFiles.readToEnd(ends[0]) ?? [], as: UTF8.self)
         var status: Int32 = 0
         while waitpid(child, &status, 0) < 0, errno == EINTR {}

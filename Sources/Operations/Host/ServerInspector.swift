@@ -2,17 +2,17 @@ import Glibc
 package import MartletHostPlans
 import MartletPrimitives
 
-/// Makes the record of this host's k3s server.
+/// Builds the saved settings (`ServerRecord`) of this host's k3s server.
 package enum ServerInspector {
-    /// k3s writes these at each start.
+    /// k3s writes these manifests at each start, so they need not be saved.
     private static let packagedManifests = [
         "ccm.yaml", "coredns.yaml", "local-storage.yaml", "metrics-server", "rolebindings.yaml", "runtimes.yaml",
         "traefik.yaml", "gateway-api-crd.yaml",
     ]
 
     /// - Parameters:
-    ///   - earlier: The record in the store, which spares a start of k3s' program.
-    ///   - root: stands before every path; empty except in tests.
+    ///   - earlier: The record in the store. If the k3s binary is unchanged, it need not be run to get its release.
+    ///   - root: A prefix for every path; empty except in tests.
     package static func record(of host: HostFacts, after earlier: ServerRecord?, root: String = "") throws
         -> ServerRecord
     {
@@ -22,6 +22,7 @@ package enum ServerInspector {
         record.tokens = [host.k3s.token, host.k3s.handMadeSecret].compactMap { $0 }.distinct
         record.settings = host.k3s.recordedSettings
         record.elections = host.elections
+
         var about = stat()
         if let program = host.k3s.program, stat(root + program, &about) == 0 {
             record.programStamp = "\(about.st_size) \(about.st_mtim.tv_sec)"
@@ -30,6 +31,7 @@ package enum ServerInspector {
             }
             record.release = try known ?? K3sInspector.release(of: root + program)
         }
+
         var collector = Collector(record: record)
         let named = NamedFiles(of: host, root: root).files
         func add(manifest path: String) {
@@ -37,7 +39,8 @@ package enum ServerInspector {
             guard let size = NamedFiles.sizeBytes(at: root + full) else { return }
             collector.add(.manifest, path, at: full, NamedFiles.content(at: root + full, sizeBytes: size))
         }
-        // The files that matter most come first, because the room may end.
+
+        // The most important files come first, because a record's size is limited.
         for file in named where file.role != .machine { collector.add(file) }
         for path in host.k3s.manifests where path.hasSuffix(".skip") { add(manifest: path) }
         for file in named where file.role == .machine { collector.add(file) }
@@ -55,7 +58,7 @@ package enum ServerInspector {
                 return []
             }
             guard about.st_mode & S_IFMT == S_IFDIR else { return [path] }
-            // Links may form a circle.
+            // The depth is limited, because symlinks may form a cycle.
             return path.split(separator: "/").count < 8 ? manifests(in: directory, below: path + "/") : []
         }
     }

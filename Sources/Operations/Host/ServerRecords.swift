@@ -8,8 +8,9 @@ import MartletToolSupport
 
 /// The servers' records in the store.
 ///
-/// Root acts on a record, and any client of the store can write its key. So a value is the record encrypted for the
-/// backups' key, after 32 bytes of a MAC over the store's key and that ciphertext, which only the private key can make.
+/// Root acts on a record, but any client of the store can write its key, so records are authenticated. A value is a
+/// 32-byte MAC followed by the record, encrypted for the backup key. The MAC covers the store's key and the ciphertext,
+/// and computing it needs the private backup key.
 package enum ServerRecords {
     private static let purpose = "martlet server record 1"
     private static let tagBytes = 32
@@ -22,9 +23,10 @@ package enum ServerRecords {
         return identity.tag(Array(key.utf8) + [0] + sealed, purpose: purpose) + sealed
     }
 
-    /// Nil unless one of the keys has sealed the value for this place.
+    /// Returns the record, or nil unless one of the backup keys has sealed the value for this key of the store.
     package static func open(_ value: [UInt8], at key: String, with secrets: [RecoveryFile.Key]) -> ServerRecord? {
         guard value.count > tagBytes else { return nil }
+
         let sealed = Array(value.dropFirst(tagBytes))
         for identity in secrets.compactMap({ AgeIdentity(text: $0.secret) }) {
             let tag = identity.tag(Array(key.utf8) + [0] + sealed, purpose: purpose)
@@ -44,8 +46,9 @@ package enum ServerRecords {
         request.key = Data(HostKey.servers.utf8)
         request.rangeEnd = Data(KeyRange.prefixEnd(Array(HostKey.servers.utf8)))
         request.keysOnly = true
+
         var found: [(key: String, record: ServerRecord?)] = []
-        // One at a time, because each may be large.
+        // Fetch the values one at a time, because each may be large.
         for key in try await client.range(request).kvs.map({ String(decoding: $0.key, as: UTF8.self) }) {
             guard let entry = try await client.entry(key) else { continue }
             found.append((key, open(Array(entry.value), at: key, with: secrets)))
@@ -63,6 +66,7 @@ package enum ServerRecords {
     package static func renew(on host: HostFacts) async throws -> ServerRecord? {
         try await StoreConnector.withClient { client in
             let stored = try await read(through: client, with: host.allKeys)
+
             let recipients = (host.settings[Settings.recipients] ?? "").split(separator: ",").map {
                 $0.trimmed.lowercased()
             }
@@ -70,12 +74,14 @@ package enum ServerRecords {
             guard host.k3s.token != nil, host.isK3sAttached, let secret = secret ?? host.allKeys.first else {
                 return ServerRecord.choose(from: stored.compactMap(\.record), for: host.memberName)
             }
+
             let list = try await client.memberList()
             let own = key(of: list.header.memberID)
             let value = try await client.entry(own).map { Array($0.value) }
             let earlier = value.flatMap { open($0, at: own, with: [secret]) }
             let record = try ServerInspector.record(of: host, after: earlier)
             if record != earlier { try await client.set(own, to: try seal(record, at: own, with: secret)) }
+
             let current = list.members.map { key(of: $0.id) }
             for (key, _) in stored where !current.contains(key) { try await client.remove(key) }
             return record

@@ -11,11 +11,11 @@ package struct ServiceSettings {
         "/lib/systemd/system",
     ]
 
-    /// False also for a masked unit.
+    /// True if the unit is installed and not masked.
     package let hasUnit: Bool
     /// The variables of the unit and its drop-ins.
     private(set) var environment = Settings()
-    /// The names of those that another file than `HostFile.k3sDropIn` sets.
+    /// The names of the unit's variables that a file other than `HostFile.k3sDropIn` sets.
     private(set) var usersNames: [String] = []
     /// The environment files that exist, in the order in which they override the unit and each other.
     private(set) var files: [(file: String, settings: Settings)] = []
@@ -27,12 +27,13 @@ package struct ServiceSettings {
     var variables: [String: String] { files.reduce(environment) { $0.overridden(by: $1.settings) }.values }
 
     /// - Parameters:
-    ///   - root: stands before every path; empty for this host.
-    ///   - defaultFiles: the environment files that are read if the unit is not installed.
+    ///   - root: A prefix for every path; empty except in tests.
+    ///   - defaultFiles: The environment files that are read if the unit is not installed.
     init(_ unit: String, root: String, defaultFiles: [String] = []) {
         let candidates: [String] = Self.unitDirectories.map { "\(root)\($0)/\(unit)" }
         let main: String? = candidates.first(where: HostFiles.exists)
         hasUnit = main.map { HostFiles.resolved($0) != "/dev/null" } ?? false
+
         var paths = hasUnit ? [] : defaultFiles
         for path in (hasUnit ? [main ?? ""] : []) + Self.dropIns(of: unit, root: root) {
             for (name, text) in Settings.assignments(in: read(path) ?? "") {
@@ -48,6 +49,7 @@ package struct ServiceSettings {
                 }
             }
         }
+
         for path in paths {
             if let text = read(root + path) { files.append((path, Settings(text: text))) }
         }
@@ -72,7 +74,8 @@ package struct ServiceSettings {
         }
     }
 
-    /// Drop-ins apply in the order of their names. One hides those of its name in the later directories.
+    /// Returns the drop-ins in the order of their names. A drop-in hides those with the same name in directories of
+    /// lower precedence.
     private static func dropIns(of unit: String, root: String) -> [String] {
         var paths: [String: String] = [:]
         for directory in unitDirectories.reversed().map({ "\(root)\($0)/\(unit).d" }) {
@@ -100,10 +103,11 @@ package struct ServiceSettings {
         }
     }
 
-    /// The unit of k3s' installer has `%N` for its own name.
+    /// Expands systemd's specifiers. The unit that k3s' installer writes uses `%N` for its own name.
     private static func expandingSpecifiers(_ text: String, of unit: String) -> String {
         let name = String(unit.prefix { $0 != "." })
         let values: [Character: String] = ["N": name, "p": name, "n": unit, "H": HostNetwork.fullHostName, "%": "%"]
+
         var result = ""
         var rest = text[...]
         while let character = rest.popFirst() {
@@ -121,6 +125,7 @@ package struct ServiceSettings {
         if word.hasPrefix("$"), word.dropFirst().allSatisfy({ $0.isLetter || $0.isNumber || $0 == "_" }) {
             return Settings.words((variables[String(word.dropFirst())] ?? "")[...])
         }
+
         var result = ""
         var rest = word[...]
         while let character = rest.popFirst() {

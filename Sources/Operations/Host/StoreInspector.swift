@@ -23,9 +23,11 @@ package enum StoreInspector {
     {
         let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
         guard try directory.content() != .nothing else { return nil }
+
         var store = StoreFacts()
         store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreConnector.keyDirectory + $0) }
-        // A member that was set up by hand may have only one of the two.
+
+        // A member that was set up by hand may have only the TLS endpoint or only the socket.
         for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
             if let served = try? await StoreConnector.withClient(
                 [endpoint], { try await ask($0, store, k3sTokens, keys) })
@@ -34,18 +36,22 @@ package enum StoreInspector {
             }
         }
 
+        // The member does not respond, so read its files.
         let stored = StoredMembers(directory)
         let members = (stored?.all ?? []).map(StoreFacts.Member.init)
         let ownID = stored?.ownID.rawValue ?? 0
         store.list(members, ownID: ownID == 0 && members.count == 1 ? members[0].id : ownID)
         store.revision = ReplacedData(directory).revision
-        // After a power cut, the store's file can be behind this one.
+
+        // After a power cut, the file `peers` may list members that the store's file does not have yet.
         let peers = (try HostFiles.read(StoreConnector.keyDirectory + "peers") ?? "").split(separator: ",").map {
             String($0)
         }
         for url in peers where !members.contains(where: { $0.peerURL == url }) {
             store.others.append(StoreFacts.Member(id: 0, name: "", peerURL: url))
         }
+
+        // If the other members have a majority, their list is the current one.
         let endpoints = HostNetwork.responding(store.others.map(\.peerURL)).compactMap(MemberURL.client)
         if !endpoints.isEmpty, ownID != 0,
             let list = try? await StoreConnector.withClient(endpoints, { try await $0.memberList() })
@@ -68,17 +74,20 @@ package enum StoreInspector {
         }
     }
 
-    /// Returns whether another host answers as this member at the address that the cluster records for it.
+    /// Returns whether another host responds as this member at the address that the cluster records for it.
     static func isCopy(_ store: StoreFacts) async -> Bool {
         guard store.isEnrolled, let own = store.own, !store.others.isEmpty,
             let address = MemberURL.host(of: own.peerURL),
             !HostNetwork.leadsHere(address), HostNetwork.listens(address, port: 2379)
         else { return false }
+
         func memberID(at endpoint: String) async -> UInt64? {
             (try? await StoreConnector.withClient([endpoint], seconds: 5) { try await $0.status() })?.header.memberID
         }
         guard await memberID(at: MemberURL.make(address, port: 2379)) == own.id else { return false }
-        // A router may forward that address to this host. The member of a copy does not run beside its original.
+
+        // A router may forward that address to this host. If the local member responds, it is no copy, because a copy
+        // does not run while its original does.
         guard HostNetwork.listens("localhost", port: 2379) else { return true }
         return await memberID(at: HostRecord().endpoint) == nil
     }
@@ -105,8 +114,10 @@ package enum StoreInspector {
         store.list(list.facts, ownID: list.header.memberID)
         store.revision = try await client.status().header.revision
         store.cluster = try? await client.cluster()
+
         // This read needs a majority.
         guard let keyCount = try? await client.count(prefix: "") else { return store }
+
         var contents = StoreFacts.Contents()
         contents.keyCount = try await keyCount - client.count(prefix: "/martlet/")
         contents.hasK3sData = try await client.count(prefix: "/bootstrap/") > 0
@@ -118,6 +129,7 @@ package enum StoreInspector {
         contents.hasKubernetesData = try await client.count(prefix: "/registry/") > 0
         contents.hasVolatileMark = try await client.entry(HostKey.volatileMark) != nil
         contents.recipient = try await client.entry(HostKey.recipient).map { String(decoding: $0.value, as: UTF8.self) }
+
         store.contents = contents
         store.hasQuorum = true
         return store
@@ -142,6 +154,7 @@ package enum StoreConnector {
         }
         configuration.dialTimeout = .seconds(5)
         configuration.requestTimeout = .seconds(seconds)
+
         let client = EtcdClient(configuration, group: MultiThreadedEventLoopGroup.singleton)
         do {
             let value = try await body(client)
@@ -155,7 +168,7 @@ package enum StoreConnector {
 }
 
 extension EtcdClient {
-    /// What this member has, also without a majority.
+    /// Returns the cluster in this member's data. It works even without a majority.
     package func cluster() async throws -> ClusterFacts {
         let keyCount = try await count(prefix: "", isLocal: true) - count(prefix: "/martlet/", isLocal: true)
         let namespace = try await entry(HostKey.systemNamespace, isLocal: true)
@@ -182,7 +195,7 @@ extension EtcdClient {
 
     /// Returns the revision of the write.
     ///
-    /// - Parameter seconds: The time after which the key goes; nil for never.
+    /// - Parameter seconds: The time after which the key expires; nil for never.
     @discardableResult
     package func set(_ key: String, to value: [UInt8], forSeconds seconds: Int64? = nil) async throws -> Int64 {
         var request = Etcdserverpb_PutRequest()

@@ -12,6 +12,7 @@ package struct StoredNode {
         guard let header = ObjectHeader(bytes) else { return nil }
         name = header.name
         isServer = header.labels["node-role.kubernetes.io/control-plane"] != nil
+
         let conditions: [(type: String?, status: String?)]
         if header.encoding == .json {
             let list = (try? JSONValue(parsing: bytes))?["status"]?["conditions"]?.array ?? []
@@ -23,6 +24,7 @@ package struct StoredNode {
             let list = [2, 3, 4].reduce([bytes[4...]]) { Self.fields($1, in: $0) }
             conditions = list.map { (text(1, in: $0), text(2, in: $0)) }
         }
+
         isDown = conditions.contains { $0.type == "Ready" && $0.status != "True" }
     }
 

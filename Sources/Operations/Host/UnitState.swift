@@ -15,7 +15,8 @@ package struct UnitState {
     init(text: String) { values = Settings(text: text) }
 
     package var isActive: Bool { values["ActiveState"] == "active" }
-    /// Also true while its start waits for another unit. Unless it is stopped, it may then run at any moment.
+    /// True if the unit is running, starting, or queued to start. Unless it is stopped, a queued unit may run at any
+    /// moment.
     package var isRunning: Bool {
         values["Job"] != nil || values["ActiveState"] != "inactive" && values["ActiveState"] != "failed"
     }
@@ -43,14 +44,16 @@ package struct UnitState {
             separator: "\n")
     }
 
-    /// Why a unit does not serve: the last words of its program, and those of systemd.
+    /// Returns why a unit does not serve: the last log lines of its process, and those of systemd.
     package static func reason(of unit: Unit, since seconds: Int) throws -> String {
         let all = try journal(of: unit, since: seconds, [])
         let ofProgram = try journal(of: unit, since: seconds, ["--identifier", unit == .k3s ? "k3s" : "martlet"])
         let own = Set(ofProgram)
-        // systemd reports a start that it cannot prepare at this level, and the end of a process at the next ones.
+
+        // systemd logs a start that it cannot prepare as an error, and the exit of a process at lower priorities.
         let errors = try journal(of: unit, since: seconds, ["--priority", "err"]).filter { !own.contains($0) }
         let last = all.filter { !own.contains($0) }.suffix(3)
+
         var seen: Set<Substring> = []
         let lines = (ofProgram.suffix(3) + errors.prefix(2) + last).filter { seen.insert($0).inserted }
         return lines.map { String(message(of: $0).prefix(600)) }.joined(separator: "\n")

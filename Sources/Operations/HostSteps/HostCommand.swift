@@ -1,12 +1,12 @@
 // The commands that set up this host. Each inspects the host (`HostInspector`), gets a plan from `HostPlans`, shows it,
-// asks, and carries it out (`StepRunner`).
+// asks for confirmation, and runs the plan (`StepRunner`).
 //
 // Owner thread: the command's task. Calls block.
 //
 // Invariants:
 // - One command runs at a time (`HostLock`).
-// - A command that ends with 0 leaves k3s serving the cluster that its plan has named. One that fails leaves k3s as it
-//   was (`Rollback`), or leaves a mark by which `doctor` names the command that finishes it.
+// - A command that exits with 0 leaves k3s serving the cluster that its plan has named. One that fails leaves k3s as it
+//   was (`Rollback`), or leaves a marker from which `doctor` names the command that finishes it.
 
 import Glibc
 import MartletHost
@@ -32,6 +32,7 @@ package struct HostCommand {
             throw CommandError.badArguments("--key takes the name of a file, not the private key")
         }
         guard let saved = try HostFiles.read(path) else { throw CommandError.failure("\(path) does not exist") }
+
         // Some editors put a byte order mark first.
         let text = String(saved.unicodeScalars.drop { $0 == "\u{FEFF}" })
         let file = RecoveryFile(text: text, keys: try HostInspector.keys(in: text, of: path))
@@ -46,9 +47,13 @@ package struct HostCommand {
         let host = try await HostInspector.facts(
             directories: [request.backupLocation, request.key?.settings[Settings.location]],
             key: request.key, readsStoppedStore: true)
+
+        // A plain `setup` finishes an interrupted `join`.
         if let join = PendingJoin(on: host), request == SetupRequest() {
             return try await self.join(try Invitation(code: join.code), join.request)
         }
+
+        // Plan once, to see whether the user must first choose between two clusters.
         var request = request
         do throws(PlanRefusal) { _ = try HostPlan.setup(request, on: host) } catch {
             if !isDryRun { try await StepRunner(on: host).run(error.checks[...]) }
@@ -58,6 +63,7 @@ package struct HostCommand {
             guard isTaken else { throw CommandError.failure("nothing was changed: \(error)") }
             request.startsAfresh = offer.startsAfresh
         }
+
         try await execute(try HostPlan.setup(request, on: host), on: host)
     }
 
@@ -68,6 +74,7 @@ package struct HostCommand {
         var host = try await HostInspector.facts()
         host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         if isStoreOnly || name != nil { await StoreInspector.addReleases(to: &host) }
+
         let plan = try HostPlan.invite(
             replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
             isStoreOnly: isStoreOnly, on: host)
@@ -91,9 +98,11 @@ package struct HostCommand {
         try lock()
         var host = try await HostInspector.facts(directories: [request.location])
         try host.checkNotStoreOnly()
+
         let backup = try BackupInspector.facts(request, on: host)
         try Self.addFacts(for: backup, to: &host)
         host.responding = HostNetwork.responding(host.otherMembers(besides: backup).map(\.peerURL))
+
         let plan: HostPlan
         do throws(PlanRefusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
             Self.show(error.summary)
@@ -115,19 +124,22 @@ package struct HostCommand {
         let canRestore = geteuid() == 0 && hasSystemd
         if geteuid() == 0 { host = canRestore ? try await HostInspector.facts() : try HostInspector.files() }
         if request.location == nil { try host.checkNotStoreOnly() }
+
         let backup = try BackupInspector.facts(request, on: host)
         for line in backup.summary + backup.outlook { line.print() }
         guard !backup.hasK3sData || backup.k3sToken != nil, !backup.secrets.isMissing else {
             throw CommandError.failure("the store can be restored, but k3s could not use it")
         }
-        // A host that only rehearses need not be able to restore.
+
+        // A host that is not set up may be used only for rehearsals, so it need not be able to restore.
         if canRestore, host.record != nil {
-            // The other members may run during a rehearsal, so only they are not looked for.
+            // The other members may run during a rehearsal, so this is the one check of `restore` that is skipped.
             try addFacts(for: backup, to: &host)
             do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
                 throw CommandError.failure("the backup is intact, but `martletctl restore` would refuse here: \(error)")
             }
         }
+
         Line("", "The rehearsal passed. Nothing was changed.").print()
     }
 
@@ -143,7 +155,8 @@ package struct HostCommand {
     private func lock() throws {
         guard geteuid() == 0 else { throw CommandError.failure("run this command as root") }
         guard Self.hasSystemd else { throw CommandError.failure("this command needs systemd: see \(HostPath.manual)") }
-        // A pipe to `head` must not end the work halfway.
+
+        // A closed pipe, as with `| head`, must not stop the command halfway.
         Output.outliveReader()
         try HostLock.take { Output.error("Waiting for another command that changes this host.") }
     }
@@ -155,6 +168,7 @@ package struct HostCommand {
             for text in ["The steps:"] + texts.map({ "  " + $0 }) { Line("", text).print() }
             return
         }
+
         if let question = plan.question, !isAgreed || plan.needsPerson {
             guard let isConfirmed = isAgreed ? nil : Self.ask(question) else {
                 let remedy = plan.needsPerson ? "give --yes and --history" : "give --yes"
@@ -162,10 +176,12 @@ package struct HostCommand {
             }
             guard isConfirmed else { throw CommandError.failure("nothing was changed") }
         }
+
         if !plan.summary.isEmpty { Line("", "").print() }
         // A terminal that goes away, as when the network changes, must not leave k3s stopped.
         signal(SIGHUP, SIG_IGN)
         unlink(HostPath.oneTimeSettings)
+
         let runner = StepRunner(on: host)
         do { try await runner.run(plan) } catch {
             throw CommandError.failure((["\(error)"] + (await Self.aftermath(of: runner))).joined(separator: "\n"))
@@ -176,7 +192,7 @@ package struct HostCommand {
         for line in summary.isEmpty ? [] : [Line("", "The plan:")] + summary { line.print() }
     }
 
-    /// Puts back what ran before, if it is not too late. Returns the lines that say how the host is left.
+    /// Rolls the changes back, if that is still possible. Returns the lines that describe the host's resulting state.
     private static func aftermath(of runner: StepRunner) async -> [String] {
         var lines: [String] = []
         if let rollback = runner.rollback, !rollback.isEmpty {
@@ -185,17 +201,20 @@ package struct HostCommand {
                 lines.append("The host is as it was before this command.")
             } catch { lines.append("The changes to this host could not be rolled back: \(error)") }
         }
+
         guard let command = OwnHost().state.progress.unfinishedWork?.command else { return lines }
         return lines + ["The command did not finish. Fix the cause, and run: \(command)"]
     }
 
-    /// Nil at the end of the input.
+    /// Asks a yes-or-no question. Returns nil at the end of the input.
     private static func ask(_ question: String) -> Bool? {
         Output.progress(question + " [y/N] ")
-        // Byte by byte, so that the answer to the next question stays unread.
+
+        // Read byte by byte, so that the reply to the next question stays unread.
         var line: [UInt8] = []
         var byte: UInt8 = 0
         while line.last != UInt8(ascii: "\n"), read(0, &byte, 1) == 1 { line.append(byte) }
+
         if line.isEmpty || isatty(0) == 0 { Output.error("") }
         return line.isEmpty ? nil : ["y", "yes"].contains(String(decoding: line, as: UTF8.self).trimmed.lowercased())
     }

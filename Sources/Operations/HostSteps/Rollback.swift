@@ -3,15 +3,15 @@ import MartletHost
 import MartletHostPlans
 import MartletToolSupport
 
-/// Remembers what the steps change, and puts back what ran before.
+/// Records what the steps change, so that a failure can restore the host's files and units.
 struct Rollback {
-    /// In the order of their start.
+    /// The units in the order in which they are started.
     private static let units: [Unit] = [.martlet, .volatileStore, .k3s, .doctorTimer, .backupTimer]
     private static let startSeconds = 180
 
     private let enabled: Set<Unit>
     private let running: Set<Unit>
-    /// The units that served, and were not only starting.
+    /// The units that were active, and not just starting. The rollback waits until they are active again.
     private var served: Set<Unit> = []
     private var touched: Set<Unit> = []
     private var undos: [() throws -> Void] = []
@@ -35,6 +35,7 @@ struct Rollback {
         guard let bytes = try HostFiles.bytes(path), stat(path, &about) == 0 else {
             return undos.append { try HostFiles.remove(path) }
         }
+
         undos.append { [about] in
             guard try HostFiles.bytes(path) != bytes else { return }
             try HostFiles.write(bytes, to: path, isSecret: true)
@@ -50,10 +51,13 @@ struct Rollback {
         let units = Self.units.filter(touched.contains)
         for unit in units.reversed() { try Program.run(["systemctl", "stop", unit.rawValue]) }
         for unit in units where !enabled.contains(unit) { try Units.setStartAtBoot(unit, false) }
+
         for undo in undos.reversed() { try undo() }
         try Program.run(["systemctl", "daemon-reload"])
+
         for unit in units where enabled.contains(unit) { try Units.setStartAtBoot(unit, true) }
         for unit in units where running.contains(unit) { try Units.start(unit) }
+
         for unit in units where served.contains(unit) {
             let serves: Bool? = try await poll(forSeconds: Self.startSeconds) {
                 try UnitState(unit).isActive ? true : nil
@@ -67,13 +71,13 @@ struct Rollback {
 
 /// Commands for systemd.
 enum Units {
-    /// systemd does not sync the link that it makes or removes.
+    /// Enables or disables a unit durably. systemd does not sync the symlink that it creates or removes.
     static func setStartAtBoot(_ unit: Unit, _ isOn: Bool) throws {
         try Program.run(["systemctl", "--quiet", isOn ? "enable" : "disable", unit.rawValue])
         try Program.run(["sync", "--file-system", "/etc/systemd/system"])
     }
 
-    /// Returns at once.
+    /// Starts a unit without waiting for it.
     static func start(_ unit: Unit) throws {
         _ = try Program.attempt(["systemctl", "reset-failed", unit.rawValue])
         try Program.run(["systemctl", "start", "--no-block", unit.rawValue])

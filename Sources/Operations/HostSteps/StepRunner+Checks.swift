@@ -16,6 +16,7 @@ extension StepRunner {
     /// The member must serve its administrator, and nobody without a certificate.
     func checkClosed() async throws {
         _ = try await StoreConnector.withClient { try await $0.count(prefix: "/martlet/") }
+
         var anonymous = TLSConfiguration.client()
         anonymous.insecureSkipVerify = true
         for (url, tls) in [("http://localhost:2379", nil), ("https://localhost:2379", anonymous)] {
@@ -28,20 +29,23 @@ extension StepRunner {
         }
     }
 
-    /// Writes a key, and restores the backups with the host's recovery file until they have it.
+    /// Writes a key, and restores the backups with the host's recovery file until they contain that key.
     func trialRestore(_ settings: Settings) async throws {
         let location = settings[Settings.location] ?? ""
         let identity = HostFile.identity.rawValue
         let inspector = BackupInspector(
             settings, keys: try HostInspector.keys(in: try HostFiles.read(identity) ?? "", of: identity))
+
         let interval = Int(GoDuration(settings["ETCD_BACKUP_CHANGES_INTERVAL"] ?? "0")?.seconds.rounded(.up) ?? 0)
-        // A write would take too long to reach backups that are rare.
+        // If backups are rare, the key would take too long to reach them. Any restorable backup passes then.
         let isFrequent = (1...60).contains(interval)
+
         let key = "/martlet/trial-" + AgeIdentity.randomBytes().prefix(8).hex()
         let (revision, leads) = try await StoreConnector.withClient { client in
             let status = try await client.status()
             return (try await client.set(key, to: [], forSeconds: 3600), status.leader == status.header.memberID)
         }
+
         var reason = "no backup has appeared"
         var tried: [BackupMoment] = []
         let hasPassed: Bool? = try await poll(forSeconds: leads ? Self.backupSeconds : 2 * interval + 5) {
@@ -55,6 +59,7 @@ extension StepRunner {
             } catch { reason = "\(error)" }
             return nil
         }
+
         try await StoreConnector.withClient { try await $0.remove(key) }
         guard hasPassed == true else {
             guard leads else {
@@ -63,6 +68,7 @@ extension StepRunner {
             throw CommandError.failure(
                 "\(reason). Everything else is set up. `martletctl doctor` says why backups fail")
         }
+
         let isOnStoreDisk = !settings.hasBucket && BackupDirectories.facts(location).isOnStoreDisk
         let disk = settings.hasBucket ? "in a bucket" : isOnStoreDisk ? "in \(location)" : "on another disk"
         Line(

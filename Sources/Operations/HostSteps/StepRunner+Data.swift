@@ -14,7 +14,7 @@ extension StepRunner {
         for directory in [HostPath.data, layout.log] where !directory.isEmpty {
             try moveAside(directory, topic: "store")
         }
-        // Its Leases are those of the old data.
+        // The Leases in the volatile store belong to the old data.
         SystemFileSystem().removeTree("/run/martlet-volatile")
     }
 
@@ -24,7 +24,7 @@ extension StepRunner {
 
     /// - Parameters:
     ///   - directory: Relative to k3s' directory `server`.
-    ///   - topic: Nil to say nothing.
+    ///   - topic: The topic of the line that says where the files went; nil to print no line.
     func moveAsideOfK3s(_ names: [String], in directory: String = "", keeping kept: [String] = [], topic: String?)
         throws
     {
@@ -56,6 +56,7 @@ extension StepRunner {
         var plan = try KineImport.plan(
             dataDirectory: HostPath.data, name: SnapshotRestore.defaultName, peerURLs: SnapshotRestore.defaultPeerURL)
         plan.walDirectory = layout.log
+
         let result = try copy.run(plan, progress: .silent)
         for warning in file.warnings + [copy.warningOfLargeObjects].compactMap({ $0 }) { Output.error(warning) }
         Line("store", copy.account(of: plan, result)).print()
@@ -76,15 +77,18 @@ extension StepRunner {
         let keys = try [HostFile.inheritance, .identity, .recovery].flatMap {
             try HostInspector.keys(in: try HostFiles.read($0.rawValue) ?? "", of: $0.rawValue)
         }
+
         var restore = try BackupInspector(settings, keys: keys).restore(
             order.choice, into: HostPath.data, name: order.name, peerURL: order.peerURL)
         restore.logDirectory = layout.log
         restore.ignoresRunningMembers = order.ignoresMembers
         restore.heldPort = heldPorts.isEmpty ? nil : Self.peerPort
         restore.endsHistory = order.endsHistory
+
         let outcome = try keepingSignalHandlers {
             try restore.run(progress: { _, _, _ in }, warn: { Output.error("Warning: \($0)") })
         }
+
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
         Line("store", outcome.report).print()
         if !outcome.keptDirectories.isEmpty {
@@ -92,7 +96,7 @@ extension StepRunner {
         }
     }
 
-    /// A restore sets handlers of its own, and ends with these signals ignored.
+    /// Runs `body`, and then reinstalls the signal handlers. A restore sets its own, and leaves these signals ignored.
     private func keepingSignalHandlers<Value>(_ body: () throws -> Value) rethrows -> Value {
         let saved = [SIGINT, SIGTERM, SIGHUP, SIGQUIT].map { number in
             var action = sigaction()

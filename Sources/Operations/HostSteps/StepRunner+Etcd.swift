@@ -22,22 +22,26 @@ extension StepRunner {
 
     func importEtcd() throws {
         guard let etcd = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("an etcd still runs on it") }
+
         try Program.run(["mkdir", "-p", "-m", "0700", HostPath.data])
         let copy = try etcd.copy(in: HostFiles.resolved(HostPath.data))
         guard copy.members.count == 1, copy.undecidedCount == 0 else {
             throw CommandError.failure("it has \(copy.members.count) members: run `martletctl leave` on the others")
         }
+
         var plan = try KineImport.plan(
             dataDirectory: HostPath.data, name: SnapshotRestore.defaultName, peerURLs: SnapshotRestore.defaultPeerURL)
         plan.walDirectory = layout.log
         plan.marksCompacted = false
         let result = try copy.snapshot.restore(plan)
-        // systemd leaves the files alone in a directory that the service owns already.
+
+        // systemd does not change the owner of files in a directory that the service owns already.
         try SystemFileSystem().giveContentsToOwner(of: HostPath.data)
         Line("store", "\(HostPath.data) contains etcd's store and log, at revision \(result.currentRevision).").print()
     }
 
-    /// A store that was imported from a full etcd has its alarm, until the member has seen that its own quota has room.
+    /// Writes a key as soon as the store accepts writes. A store imported from a full etcd keeps that alarm until the
+    /// member sees that the data fits into its own quota.
     func put(_ key: String, _ value: String) async throws {
         try await StoreConnector.withClient { client in
             guard try await poll(forSeconds: Self.alarmSeconds, { try await client.isFull() ? nil : true }) == true
@@ -57,23 +61,27 @@ extension StepRunner {
         if let reason = saved.reasonForGap {
             throw CommandError.failure("\(store) may lack the last writes: \(reason)")
         }
+
         try Program.run(["mkdir", "-p", "-m", "0700", layout.k3sServer, layout.k3sServer + "/db", layout.etcd])
-        // k3s takes its etcd as soon as that has a log, so the directory `member` comes last, and whole.
+        // k3s runs its etcd as soon as that has a log. So the directory `member` is built elsewhere, and renamed last.
         let (directory, part) = (layout.etcd, layout.etcd + "/martlet.part")
         try Program.run(["rm", "-rf", "--one-file-system", part])
         defer { _ = try? Program.run(["rm", "-rf", "--one-file-system", part]) }
+
         var plan = try KineImport.plan(dataDirectory: part, name: name, peerURLs: peerURL)
-        // Clients have seen the higher revisions of the Leases in memory.
+        // Clients have seen the higher revisions of the volatile store, and revisions must not decrease.
         let volatile = try saved.withStore(in: directory, KineExport.volatileRevision)
         plan.revisionBump = max(0, volatile - saved.image.currentRevision)
         plan.marksCompacted = plan.revisionBump > 0
         let result = try saved.restore(plan)
         _ = try EtcdExport.run(directory: part, logDirectory: "")
+
         try HostFiles.write(name, to: directory + "/name", isSecret: true)
         try HostFiles.remove(directory + "/tombstone")
         try EtcdBlock.lift(on: layout)
         onFailure { [layout] in try EtcdBlock.place(on: layout) }
         try moveAsideOfK3s(["member"], in: "db/etcd", topic: "k3s")
+
         try Program.run(["sync", "--file-system", part])
         try files.rename(part + "/member", to: directory + "/member")
         try files.syncDirectory(directory)
@@ -98,18 +106,22 @@ extension StepRunner {
             do {
                 try await EtcdInspector.withClient(endpoints, of: layout, seconds: 10) { client in
                     guard try await client.memberList().members.contains(where: { $0.id == id }) else { return }
-                    // A full etcd refuses the note. Without it, `invite` restarts the last server's k3s once more.
+
+                    // A full etcd refuses this write. Without the key, `invite` restarts the last server's k3s once
+                    // more.
                     if try await !client.isFull() {
                         try await client.set(HostKey.etcdOrigin, to: Array(EtcdOrigin.shrunk.rawValue.utf8))
                     }
+
                     let status = try await client.status()
                     if status.leader == id {
-                        // That spares the others an election. The removal works without it too.
+                        // A leadership transfer spares the others an election. The removal also works without it.
                         _ = try? await EtcdInspector.withClient([EtcdInspector.ownEndpoint], of: layout, seconds: 10) {
                             try await $0.moveLeader(to: status.header.memberID)
                         }
                     }
-                    // A removal may take effect although its answer is lost.
+
+                    // A removal may take effect even if its response is lost.
                     wasRequested = true
                     _ = try await client.memberRemove(id: id)
                 }
@@ -117,6 +129,7 @@ extension StepRunner {
             } catch { reason = "\(error)" }
             return nil
         }
+
         guard isRemoved == true else {
             if wasRequested { throw CommandError.failure(reason) }
             throw WithoutEffect(CommandError.failure(reason))
@@ -128,6 +141,7 @@ extension StepRunner {
     func releaseFinalizers() async throws {
         let k3s = try HostInspector.files().k3s
         let hasRecords = try await StoreConnector.withClient { try await $0.count(prefix: Self.snapshotRecords) } > 0
+
         for kind in ["nodes"] + (hasRecords ? ["etcdsnapshotfiles.k3s.cattle.io"] : []) {
             var problem = ""
             let isDone: Bool? = try await poll(forSeconds: Self.patchSeconds) {
@@ -137,6 +151,7 @@ extension StepRunner {
                 } catch { problem = "\(error)" }
                 return nil
             }
+
             // A policy or a webhook may deny the change, and the cluster serves all the same.
             guard isDone == nil else { continue }
             let text = "some \(kind) keep etcd's finalizer, and cannot be deleted. `martletctl setup` tries again: "
@@ -150,15 +165,17 @@ extension StepRunner {
             guard status == 0 else { throw CommandError.failure(output) }
             return output
         }
+
         let form = #"--output=jsonpath={range .items[*]}{.metadata.name} {.metadata.finalizers[*]}{"\n"}{end}"#
         for line in try kubectl(["get", kind, form]).split(separator: "\n") {
             let words = line.split(separator: " ")
-            // The test fails the patch if the list has changed meanwhile.
+            // The operation `test` makes the patch fail if the list has changed meanwhile.
             let operations = words.dropFirst().enumerated().reversed().filter { $1.hasPrefix(finalizerPrefix) }.map {
                 let path = #""path":"/metadata/finalizers/\#($0)""#
                 return #"{"op":"test",\#(path),"value":"\#($1)"},{"op":"remove",\#(path)}"#
             }
             guard !operations.isEmpty else { continue }
+
             try kubectl([
                 "patch", kind, String(words[0]), "--type=json", "--patch=[\(operations.joined(separator: ","))]",
             ])
@@ -171,6 +188,7 @@ extension StepRunner {
         while let last = missing.last, !HostFiles.exists(parentDirectory(of: last)) {
             missing.append(parentDirectory(of: last))
         }
+
         defer { if !missing.isEmpty { _ = try? Program.attempt(["rmdir"] + missing) } }
         _ = try BackupDirectories.prepare(path)
     }

@@ -7,16 +7,17 @@ import MartletKine
 import MartletRestore
 
 extension StepRunner {
-    /// Tells the new store of the histories whose data were moved aside on this host, and so are not lost. A failure
-    /// costs only a needless warning of `doctor`.
+    /// Records in the new store the backup histories whose data was moved aside on this host, and so is not lost. A
+    /// failure only causes a needless warning from `doctor`.
     ///
-    /// - Parameter settings: Name a location all of whose histories are given up too.
+    /// - Parameter settings: If given, all histories at their backup location are recorded too.
     func giveUpHistories(alsoAt settings: Settings?) {
         let listed = settings.flatMap { try? BackupInspector($0, keys: []).archive().histories } ?? []
         let histories =
             listed.sorted { $0.end.seconds > $1.end.seconds }.compactMap(\.id)
             + Self.movedAsideStores().flatMap(GivenUpHistories.histories(in:))
         guard !histories.isEmpty else { return }
+
         do {
             var plan = try KineImport.plan(
                 dataDirectory: HostPath.data, name: SnapshotRestore.defaultName,
@@ -29,7 +30,8 @@ extension StepRunner {
         }
     }
 
-    /// The newest first. A store that has moved to another disk has left older ones beside its link.
+    /// Returns the stores that were moved aside, newest first. If the data directory is a symlink, they can be next to
+    /// the symlink or next to its target.
     private static func movedAsideStores() -> [String] {
         var found: [(time: Substring, directory: String)] = []
         for data in Set([HostPath.data, HostFiles.resolved(HostPath.data)]) {

@@ -5,7 +5,7 @@ import MartletToolSupport
 
 /// The steps whose outcome depends on what is done on the other hosts.
 extension StepRunner {
-    /// Enough for the others to be dialled, and for an election.
+    /// This time is enough to connect to the other members, and to elect a leader.
     private static let searchSeconds = 30
     static let peerPort = 2380
 
@@ -13,20 +13,23 @@ extension StepRunner {
         try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
         try Program.run(["systemctl", "daemon-reload"])
         try Units.start(.martlet)
+
         let serves: Bool? = try await poll(forSeconds: Self.searchSeconds) {
             let state = try UnitState(.martlet)
             return state.isActive || state.hasEnded ? state.isActive : nil
         }
+
         guard let serves else { throw CommandError.failure("no majority answers yet.\n\(advice)") }
         guard !serves else { return }
         throw CommandError.failure("the member has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
     }
 
-    /// Keeps two hosts from being restored at once. Each first takes connections at its peer port, and then looks at the
-    /// others'. So at least one of them sees the other. The port stays taken until the member starts.
+    /// Keeps two hosts from being restored at once. Each first listens on its peer port, and then tries the others'
+    /// ports, so at least one of them sees the other. The port stays open until the member starts.
     func claimRestore(against peerURLs: [String]) throws {
         heldPorts += HostNetwork.listen(port: Self.peerPort)
         onFailure { [self] in releasePorts() }
+
         // The backup may list this host under a name that only the resolver knows.
         let hosts = HostNetwork.responding(peerURLs).compactMap(MemberURL.host)
         let responding = hosts.filter { !HostNetwork.leadsHere($0) }.sorted()

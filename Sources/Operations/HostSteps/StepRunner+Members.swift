@@ -13,7 +13,8 @@ import MartletVersioning
 
 /// The steps that add and remove members.
 extension StepRunner {
-    /// The secrets outlast the code by this time, in which a member that has used it receives the data.
+    /// The secrets expire this much later than the code, so that a member that has used it has time to receive the
+    /// data.
     private static let transferSeconds: Int64 = 3600
 
     func invite(replacing replaced: UInt64?, seconds: Int64) async throws {
@@ -21,8 +22,10 @@ extension StepRunner {
         guard var secrets = host.recoveryFile(.identity) else {
             throw CommandError.failure("\(HostFile.identity.rawValue) is missing: run `martletctl setup`")
         }
+
         secrets.server = try await ServerRecords.renew(on: host)
         secrets.elections = host.elections
+
         let settings = secrets.settings
         var invitation = Invitation()
         invitation.secret = AgeIdentity.randomBytes()
@@ -30,10 +33,12 @@ extension StepRunner {
         if let directory = settings[Settings.location], !settings.hasBucket {
             invitation.settings = Settings(
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
-            // Beside a store on an SSD, the system's disk is still none that the new host would have to mount.
+            // A directory on the system disk needs no mount on the new host, even if this host's store is on another
+            // disk.
             let found: DirectoryFacts = BackupDirectories.facts(directory)
             invitation.hasBackupsElsewhere = !found.isOnStoreDisk && found.mountPoint != ""
         }
+
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
         invitation.server = secrets.server?.outline
         let bootstrap = try await StoreConnector.withClient {
@@ -41,11 +46,13 @@ extension StepRunner {
         }
         if bootstrap != nil { invitation.tokenHint = Invitation.hint(of: secrets.k3sToken) }
         invitation.cluster = try await StoreConnector.withClient { try await $0.cluster() }
+
         try await complete(&invitation, replacing: replaced, seconds: seconds)
         let key = invitation.storeKey
         _ = try await StoreConnector.withClient {
             try await $0.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
         }
+
         let time = GoDuration.seconds(seconds)
         Line("", "Install the package on the new host, and run this there within \(time). It works once:").print()
         Line("", "martletctl join \(invitation.code)").print()
@@ -55,6 +62,7 @@ extension StepRunner {
         var invitation = Invitation()
         invitation.isStoreOnly = true
         try await complete(&invitation, replacing: replaced, seconds: seconds)
+
         let lines: [String] = [
             "Run one of these two commands on the third machine within \(GoDuration.seconds(seconds)). The code works once.",
             "", "On a host with the package:", "martletctl join \(invitation.code)", "",
@@ -66,15 +74,17 @@ extension StepRunner {
         for line in lines { Line("", line).print() }
     }
 
-    /// Adds what every code has: its ID and its expiry, the members that stay, and the token.
+    /// Adds the fields that every join code has: its ID, its expiry, the members that stay, and the join token.
     private func complete(_ invitation: inout Invitation, replacing replaced: UInt64?, seconds: Int64) async throws {
         invitation.id = AgeIdentity.randomBytes().prefix(8).hex()
         invitation.expiry = Int64(UTCTime.now) + seconds
+
         let members = try await StoreConnector.withClient { client in
             try await client.memberList().members.filter { $0.id != replaced && !$0.isLearner }
         }
         invitation.names = members.map(\.name)
         invitation.peerURLs = members.flatMap(\.peerUrls)
+
         let query: String =
             (replaced.map { "&replace=" + $0.hex() } ?? "") + (invitation.isStoreOnly ? "&role=store-only" : "")
         invitation.token = try await StoreConnector.withClient(seconds: 30) {
@@ -86,6 +96,7 @@ extension StepRunner {
         guard let token = JoinToken(text) else {
             throw CommandError.failure("the token in the join code cannot be read")
         }
+
         let root = "/run/martlet-join-ca.crt"
         try HostFiles.write(String(decoding: token.rootPEM, as: UTF8.self), to: root, isSecret: false)
         let listeners = HostNetwork.listen(port: 2380)
@@ -93,6 +104,7 @@ extension StepRunner {
             unlink(root)
             for descriptor in listeners { close(descriptor) }
         }
+
         let trial = JoinTrial(token: token, name: name, peerURL: try ServerURL(peerURL))
         if let objection = await trial.objection(trusting: root) { throw CommandError.failure(objection) }
     }
@@ -105,6 +117,7 @@ extension StepRunner {
                     "it has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
             }
             try watch.inspect()
+
             guard HostFiles.exists(StoreConnector.keyDirectory + "ca.key"),
                 HostFiles.exists(HostRecord().certificateFile),
                 let list = try? await StoreConnector.withClient(nil, { try await $0.memberList() }),
@@ -113,6 +126,7 @@ extension StepRunner {
             else { return nil }
             return list.members.count
         }
+
         let advice = count == 2 ? ". Add the third soon: two members stop when either fails" : ""
         Line("store", "votes as one of \(count ?? 0) members, and has the CA's key\(advice)").print()
     }
@@ -127,7 +141,7 @@ extension StepRunner {
     }
 
     func removeMember(_ id: UInt64, through endpoints: [String]) async throws {
-        // A leader that hands over spares the others an election. The removal works without that too.
+        // A leadership transfer spares the others an election. The removal also works without it.
         try? await StoreConnector.withClient { client in
             let successor = try await client.memberList().members.first { member in
                 member.id != id
@@ -139,6 +153,7 @@ extension StepRunner {
                 _ = try await client.moveLeader(to: successor.id)
             }
         }
+
         var reason = ""
         var wasRequested = false
         // The leader refuses while a member's connection is only a few seconds old.
@@ -146,7 +161,7 @@ extension StepRunner {
             do {
                 return try await StoreConnector.withClient(endpoints) { client in
                     if try await client.memberList().members.contains(where: { $0.id == id }) {
-                        // A removal may take effect although its answer is lost.
+                        // A removal may take effect even if its response is lost.
                         wasRequested = true
                         _ = try await client.memberRemove(id: id)
                     }
@@ -155,11 +170,13 @@ extension StepRunner {
             } catch { reason = "\(error)" }
             return nil
         }
+
         guard isRemoved == true else {
             if wasRequested { throw CommandError.failure(reason) }
             throw WithoutEffect(CommandError.failure(reason))
         }
-        // The timers of the others remove it too.
+
+        // If this fails, the other servers remove the saved settings when their doctor's timer runs.
         try? await StoreConnector.withClient(endpoints) { try await $0.remove(ServerRecords.key(of: id)) }
     }
 }
@@ -175,14 +192,16 @@ struct LearnerMonitor {
 
     init(since beginning: Int) { self.beginning = beginning }
 
-    /// Throws if the other members cannot dial this one.
+    /// Prints the member's latest log line. Throws if two checks in a row show that the others cannot connect to it.
     mutating func inspect() throws {
         guard ContinuousClock.now > next else { return }
         next = .now + Self.interval
+
         let lines = try UnitState.log(of: .martlet, since: beginning, count: 200).split(separator: "\n")
         func has(_ text: String) -> Bool {
             lines.contains { line in line.indices.contains { line[$0...].hasPrefix(text) } }
         }
+
         let isUndialled = has("stays a learner until the others can dial it") && !has("votes from now on")
         if isUndialled, wasUndialled {
             throw CommandError.failure(
@@ -190,6 +209,7 @@ struct LearnerMonitor {
                     + "the ports 2379 and 2380 of this host, or give another --address")
         }
         wasUndialled = isUndialled
+
         guard let last = lines.last.map({ String($0) }), last != shown else { return }
         shown = last
         Output.error("Waiting for the member. Its journal says: \(last)")

@@ -18,12 +18,12 @@ struct WithoutEffect: Error, CustomStringConvertible {
     init(_ cause: any Error) { description = "\(cause)" }
 }
 
-/// Carries out the steps of a plan. It decides nothing.
+/// Runs the steps of a plan. All decisions are made by the plan.
 final class StepRunner {
     /// The limit for a start. A member that joins has no limit, because it must receive all data.
     private static let startSeconds = 180
 
-    /// The journal's lines of earlier times are not of this run.
+    /// The time at which the command began. Earlier lines in the journal do not belong to it.
     let beginning = UTCTime.now
     let layout: HostLayout
     /// The backup directories that the command knows. They are not resolved, because a share may hang.
@@ -41,11 +41,14 @@ final class StepRunner {
 
     func run(_ plan: HostPlan) async throws {
         try await run(plan.check + plan.change)
+
+        // The first irreversible step is the point of no return, unless it fails without any effect.
         do { try await run(plan.commit.prefix(1)) } catch {
             if !(error is WithoutEffect) { rollback = nil }
             throw error
         }
         rollback = nil
+
         try await run(plan.commit.dropFirst() + plan.verify)
     }
 
@@ -70,7 +73,7 @@ final class StepRunner {
     /// Notes the file or the unit that a step is about to change.
     private func remember(_ step: Step) throws {
         switch step {
-        // Backups may have been made for a new key already.
+        // The key files are never rolled back, because a backup may already be encrypted for a new key.
         case .write(.identity, _), .write(.recovery, _): break
         case .mark: try rollback?.keep(file: HostFile.unfinished.rawValue)
         case .write(let file, _), .remove(let file): try rollback?.keep(file: layout.path(file))
@@ -184,12 +187,15 @@ final class StepRunner {
     private func startMember(_ flag: Step.OneTimeFlag?) async throws {
         try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
         try Program.run(["systemctl", "daemon-reload"])
-        // systemd gives the service its state directory, but not the target of a link, nor the log's own directory.
+
+        // systemd makes the service the owner of its state directory, but not of a symlink's target or of a separate
+        // log directory.
         let directories = [HostFiles.resolved(HostPath.data), layout.log].filter { !$0.isEmpty && $0 != HostPath.data }
         for directory in directories where flag != nil || HostFiles.exists(directory) {
             try Program.run(["mkdir", "-p", directory])
             try Program.run(["chown", "-R", HostFiles.serviceUser + ":", directory])
         }
+
         var settings = Settings()
         var seconds = Self.startSeconds
         switch flag {
@@ -200,14 +206,16 @@ final class StepRunner {
             seconds = Int(Int32.max)
         case .forceNewCluster:
             settings["ETCD_FORCE_NEW_CLUSTER"] = "true"
-            // With the marker of an earlier force, the member would take the flag for one that was left on.
+            // If the marker of an earlier forced start remained, the member would assume that the flag was left on by
+            // mistake.
             try StartMarkers(in: DataDirectory(HostPath.data, logDirectory: layout.log).log, SystemFileSystem()).clear(
                 .forced)
         }
+
         if flag != nil { try HostFiles.write(settings.text, to: HostPath.oneTimeSettings, isSecret: true) }
         defer { unlink(HostPath.oneTimeSettings) }
         do { try await startAndWait(.martlet, seconds: seconds) } catch {
-            // Its next attempts would lack the flag.
+            // systemd would restart the member without the one-time flag.
             if flag != nil, try UnitState(.martlet).hasEnded {
                 try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
             }
@@ -218,7 +226,7 @@ final class StepRunner {
     private func join(with token: String) async throws {
         do { try await startMember(.join(token: token)) } catch {
             let failure = CommandError.failure("\(error)\nFor a new join code, run `martletctl invite` on a member.")
-            // With its certificate, it is a member.
+            // Once the host has its peer certificate, it is a member, and the join cannot be rolled back.
             if HostFiles.exists(StoreConnector.keyDirectory + "peer.crt") { throw failure }
             throw WithoutEffect(failure)
         }
@@ -227,6 +235,7 @@ final class StepRunner {
     private func startAndWait(_ unit: Unit, seconds: Int) async throws {
         releasePorts()
         try Units.start(unit)
+
         var watch = LearnerMonitor(since: beginning)
         let serves: Bool? = try await poll(forSeconds: seconds) {
             let state = try UnitState(unit)
@@ -234,6 +243,7 @@ final class StepRunner {
             if unit == .martlet { try watch.inspect() }
             return nil
         }
+
         guard serves != true else { return }
         let problem = serves == nil ? "it does not serve after \(seconds) s" : "it has stopped"
         let log = try UnitState.reason(of: unit, since: beginning)

@@ -35,7 +35,7 @@ package struct BrowserPolicy: Sendable {
         throw ConsoleError(421, "the console is not served under the host name of the request: see --host-whitelist")
     }
 
-    /// Refuses requests of other sites. They could not read the answer, but could start scans and time them.
+    /// Refuses requests from other sites. They could not read the response, but could start scans and time them.
     func checkOrigin(_ request: HTTPRequest) throws(ConsoleError) {
         if request.isCrossOrigin {
             throw ConsoleError(403, "the console does not respond to requests from other web sites")

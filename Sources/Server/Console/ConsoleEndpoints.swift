@@ -1,5 +1,12 @@
-// The console: a page and its JSON under /console. It changes nothing. docs/operating/console.md describes who sees
-// what.
+// The console: a web page and its JSON API under /console. docs/operating/console.md describes who sees what.
+//
+// Owner threads: an event loop owns its `ConsoleEndpoints`, its `KeyRequest`s and its `LoopActivity`. All loops share
+// the member's `Monitor`.
+//
+// Invariants:
+// - No request changes the store.
+// - A caller sees only the keys in its scope. The scope is checked again after the read, before the response is sent.
+// - Scans run outside the event loop, in short slices, and their number is limited (`KeyRequestSlots`).
 
 import CMartletConsolePage
 package import MartletDiagnosis
@@ -9,7 +16,7 @@ package import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Answers the requests for the console on one listener. Owner: the event loop.
+/// Responds to the requests for the console on one listener. Owner: the event loop.
 package final class ConsoleEndpoints: HTTPResponder {
     /// The parts of the event loop's services that give access to keys.
     package struct KeyAccess {
@@ -50,7 +57,7 @@ package final class ConsoleEndpoints: HTTPResponder {
 
     /// - Parameters:
     ///   - keys: Nil on a listener that serves no keys to clients. Its console cannot read the store.
-    ///   - others: Answers requests for other paths.
+    ///   - others: Responds to requests for other paths.
     package init(monitor: Monitor, policy: BrowserPolicy, keys: KeyAccess?, others: any HTTPResponder) {
         self.monitor = monitor
         self.policy = policy
@@ -62,6 +69,7 @@ package final class ConsoleEndpoints: HTTPResponder {
         guard request.path == Self.root || request.path.hasPrefix(Self.root + "/") else {
             return others.respond(to: request, reply: reply)
         }
+
         reply.commonHeaders = BrowserPolicy.headers
         let path = String(request.path.dropFirst(Self.root.count))
         do throws(ConsoleError) {
@@ -70,6 +78,7 @@ package final class ConsoleEndpoints: HTTPResponder {
                 throw ConsoleError(405, "Method Not Allowed")
             }
             guard path.hasPrefix("/api/") else { return reply.send(try file(path)) }
+
             try policy.checkOrigin(request)
             try respond(String(path.dropFirst("/api/".count)), request, reply)
         } catch { reply.send(error) }
@@ -80,11 +89,13 @@ package final class ConsoleEndpoints: HTTPResponder {
     private func file(_ path: String) throws(ConsoleError) -> HTTPResponse {
         // The page's links are relative, so that it works behind a proxy.
         if path.isEmpty { return HTTPResponse(status: 302, headers: [("location", "console/")]) }
+
         let name = path == "/" ? "index.html" : String(path.dropFirst())
         var count = 0
         guard let start = martlet_console_file(name, &count),
             let type = Self.contentTypes.first(where: { name.hasSuffix($0.key) })?.value
         else { throw .notFound }
+
         let body = ByteBuffer(bytes: UnsafeRawBufferPointer(start: start, count: count))
         return HTTPResponse(status: 200, headers: [("content-type", type)], body: body)
     }
@@ -93,6 +104,7 @@ package final class ConsoleEndpoints: HTTPResponder {
         if name == "sign-in", let keys { return keys.signIn(request, reply) }
         let viewer = try keys?.identify(request) ?? .withoutKeys
         let query = HTTPQuery(request.query)
+
         switch name {
         case "member":
             monitor.member().hop(to: reply.eventLoop).whenSuccess { reply.send(viewer.visiblePart(of: $0)) }
@@ -125,6 +137,7 @@ private struct Overview: Report {
         for index in cluster.members.indices {
             cluster.members[index].report = cluster.members[index].report.map(viewer.visiblePart)
         }
+
         // The rules see only the data that the viewer may see, so their findings cannot leak anything else.
         var examination = Examination(cluster)
         examination.checkCluster()

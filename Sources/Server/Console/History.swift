@@ -34,7 +34,7 @@ struct History: Sendable {
         let latency: (readP50: Double, readP99: Double, writeP50: Double, writeP99: Double, syncP99: Double)
     }
 
-    /// Never empty.
+    /// The samples, oldest first. There is always at least one.
     private var samples = Deque<Sample>()
     private var durations = [Int](repeating: 0, count: 2 * LoopActivity.bucketCount)
     private var watches = LoopFigures()
@@ -65,10 +65,12 @@ struct History: Sendable {
             let calls = LatencyHistogram(Array(counts), firstBound: Double(1 << LoopActivity.firstBoundShift) / 1e9)
             return (calls.quantile(0.5) ?? .nan, calls.quantile(0.99) ?? .nan)
         }
+
         let reads = percentiles(durations[..<LoopActivity.bucketCount])
         let writes = percentiles(durations[LoopActivity.bucketCount...])
         let syncs = Self.operations(counters.syncCounts, since: (samples.last?.counters ?? counters).syncCounts)
         for bucket in durations.indices { durations[bucket] = 0 }
+
         if samples.count == Self.samplesMax { samples.removeFirst() }
         samples.append(
             Sample(
@@ -85,9 +87,11 @@ struct History: Sendable {
         (report.disk.recentCommits, report.disk.commitP99Seconds) =
             Self.operations(counters.commitCounts, since: old.commitCounts)
         report.disk.syncCounts = counters.syncCounts
+
         // The counter includes the first election after a start, which is not a leader change.
         let changesBefore = max(1, sample(secondsAgo: Self.electionWindowSeconds).counters.leaderChanges)
         report.recentLeaderChanges = max(0, counters.leaderChanges - changesBefore)
+
         let recent = revision(secondsAgo: Double(Self.intervalSeconds))
         report.writesPerSecond = Double(counters.revision - recent.revision) / max(1, recent.seconds)
         (report.watchers, report.slowWatchers) = (watches.watchers, watches.slowWatchers)
@@ -109,6 +113,7 @@ struct History: Sendable {
             "time", "writes", "reads", "events", "watchers", "slowWatchers", "usedBytes", "leaderChanges", "readP50",
             "readP99", "writeP50", "writeP99", "syncP99",
         ]
+
         for (old, new) in zip(samples, samples.dropFirst()) where now - new.seconds <= seconds {
             let (span, before, after, latency) = (new.seconds - old.seconds, old.counters, new.counters, new.latency)
             let writes = Double(after.revision - before.revision) / span

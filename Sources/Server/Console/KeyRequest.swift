@@ -17,7 +17,7 @@ final class KeyRequest {
 
     /// Carries a read to another thread, and its result back.
     private final class BackgroundRead<Value>: @unchecked Sendable {
-        // The event loop does not use the errand, or the scan in it, while the other thread does.
+        // The event loop does not use this object, or the scan in it, while the other thread does.
         let work: (ScannedStore) throws(StoreError) -> Value
         var result: Result<Value, StoreError>?
 
@@ -51,6 +51,7 @@ final class KeyRequest {
 
     func respond(_ kind: Kind, _ query: HTTPQuery) throws(ConsoleError) {
         guard isAdmitted else { throw ConsoleError(429, "etcdserver: too many requests") }
+
         switch kind {
         case .usage: try sendUsage(query)
         case .keys:
@@ -70,6 +71,7 @@ final class KeyRequest {
         let recent =
             try query.number("since").map { (revision: $0, seconds: 0.0) }
             ?? monitor.history.withLock { $0.revision(secondsAgo: Self.recentSeconds) }
+
         monitor.source.watchedKeys(on: reply.eventLoop).assumeIsolated().whenSuccess { [self] watched in
             run(UsageScan(of: access.store, scope: scope, grouping: grouping, recent: recent, watched: watched))
         }
@@ -86,6 +88,7 @@ final class KeyRequest {
                 errand.result = .failure(error)
             }
         }
+
         access.read(reply, run) { [self] in
             switch errand.result {
             case .success(let value): do throws(ConsoleError) { try then(value) } catch { reply.send(error) }
@@ -106,6 +109,7 @@ final class KeyRequest {
     private func send(_ value: Bytes?) throws(ConsoleError) {
         try confirmRights()
         guard let value else { throw ConsoleError(404, "etcdserver: key not found") }
+
         let headers = [
             ("content-type", "application/octet-stream"), ("content-disposition", "attachment"),
             ("x-value-bytes", "\(value.count)"),
@@ -158,6 +162,7 @@ struct KeyRequestSlots {
     mutating func take(for viewer: Viewer) -> Bool {
         guard byUser[viewer.name, default: 0] < Self.perUserMax, viewer.isAdministrator || ordinary < Self.ordinaryMax
         else { return false }
+
         byUser[viewer.name, default: 0] += 1
         if !viewer.isAdministrator { ordinary += 1 }
         return true

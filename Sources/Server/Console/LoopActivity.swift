@@ -54,12 +54,14 @@ package final class LoopActivity {
         signal.isSet.store(true, ordering: .relaxed)
     }
 
+    /// Returns the index of the user's account on this connection. Beyond the limits, that is the shared account.
     private func account(of connection: ConnectionInfo, _ user: Bytes) -> Int {
         var (index, users) = (connection.tag, 0)
         while index != 0 {
             if state.accounts[index].user == user { return index }
             (index, users) = (state.accounts[index].previous, users + 1)
         }
+
         guard state.accounts.count < Self.accountsMax, users < Self.usersPerConnectionMax else { return 0 }
         state.accounts.append(Account(connection: connection, user: user, previous: connection.tag))
         connection.tag = state.accounts.count - 1
@@ -70,6 +72,7 @@ package final class LoopActivity {
     package func take() -> LoopFigures {
         var figures = LoopFigures()
         if state.isEmpty { return figures }
+
         figures.durations = state.durations
         for account in state.accounts where account.calls > 0 {
             let connection = account.connection
@@ -82,12 +85,13 @@ package final class LoopActivity {
                     user: KeyText.encode(Bytes(Array(user.prefix(RecentWriters.userBytesMax)))), calls: account.calls,
                     bytes: account.bytes))
         }
+
         state = State()
         return figures
     }
 }
 
-/// Tells the sampler that an event loop has counted something. Any thread.
+/// Tells the sampler that an event loop has counted something. Any thread may use it.
 package final class ActivitySignal: Sendable {
     let isSet = Atomic<Bool>(false)
 
@@ -106,7 +110,7 @@ package struct LoopFigures: Sendable {
     package var eventsSent = 0
     var lateReaders: [String] = []
 
-    /// Names the clients that have not read an answer from before the last compaction.
+    /// Records the clients that have not finished reading a response from before the last compaction.
     package mutating func noteLateReaders(_ connections: [ConnectionInfo]) {
         lateReaders = connections.map { connection in
             let name = (connection.peerIdentity as? PeerCertificate)?.commonName ?? ""

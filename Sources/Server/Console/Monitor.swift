@@ -18,7 +18,7 @@ package protocol MonitoredMember: Sendable {
     func ask(_ id: String, on loop: any EventLoop) -> EventLoopFuture<Bytes?>
 }
 
-/// Keeps a member's history, and gathers the reports of its cluster on demand. Any thread.
+/// Keeps a member's history, and gathers the reports of its cluster on demand. Any thread may call it.
 package final class Monitor: Sendable {
     /// An idle member wakes the other event loops only once in this many samples.
     private static let idleSamplesMax = 12
@@ -57,7 +57,7 @@ package final class Monitor: Sendable {
         }
     }
 
-    /// Ends the sampling, and waits for the work in progress. There must be no new requests meanwhile.
+    /// Stops the sampling, and waits for the work in progress. There must be no new requests meanwhile.
     package func stop() -> EventLoopFuture<Void> {
         loop.flatSubmit { [self] in
             state.value.timer.take()?.cancel()
@@ -72,6 +72,7 @@ package final class Monitor: Sendable {
             signal.isSet.exchange(false, ordering: .relaxed)
             || history.withLock { $0.lastRevision } != counters.revision
         state.value.idleSamples = isActive ? 0 : (state.value.idleSamples + 1) % Self.idleSamplesMax
+
         guard state.value.idleSamples == 0 else { return history.withLock { $0.addSample(counters) } }
         state.value.sample = collect().map { [self] in history.withLock { $0.addSample(source.counters()) } }
     }
@@ -84,11 +85,13 @@ package final class Monitor: Sendable {
     package func member() -> EventLoopFuture<MemberReport> {
         loop.flatSubmit { [self] in
             if let running = state.value.member { return running }
+
             let result = collect().flatMap { self.source.report(on: self.loop) }.map { [self] report in
                 var report = report
                 history.withLock { $0.complete(&report, source.counters()) }
                 return report
             }
+
             state.value.member = result
             result.whenComplete { _ in self.state.value.member = nil }
             return result
@@ -99,6 +102,7 @@ package final class Monitor: Sendable {
     func cluster() -> EventLoopFuture<ClusterReport> {
         loop.flatSubmit { [self] in
             if let running = state.value.cluster { return running }
+
             let cluster = source.membership()
             let observations = cluster.members.map { observe($0, isOwn: $0.id == cluster.observer) }
             let result = EventLoopFuture.whenAllSucceed(observations, on: loop).map { members in
@@ -106,6 +110,7 @@ package final class Monitor: Sendable {
                 cluster.members = members.sorted { $0.name < $1.name }
                 return cluster
             }
+
             state.value.cluster = result
             result.whenComplete { _ in self.state.value.cluster = nil }
             return result

@@ -33,6 +33,7 @@ struct RecentWriters: Sendable {
             sum.calls += old.calls
             sum.bytes += old.bytes
         }
+
         rows.insert(sum, at: rows.firstIndex { $0.bytes < sum.bytes } ?? rows.count)
         if rows.count > rowsMax { rows.removeLast() }
     }

@@ -10,7 +10,7 @@ import MartletTransportSecurity
 /// A `NotificationLedger` and its files, which are JSON. One run at a time holds them.
 ///
 /// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the disk, and a disk that has
-/// turned read-only is still reported. Its lasting part has a copy on the disk, which is read after a reboot.
+/// become read-only is still reported. The part that must survive a reboot is also copied to the disk.
 package final class LedgerFiles {
     private static let memoryDirectory = "/run/martlet-doctor"
     private static let diskDirectory = "/var/lib/martlet-doctor"
@@ -25,8 +25,8 @@ package final class LedgerFiles {
     package var isScanDue: Bool { ledger.isScanDue(now: Self.now) }
 
     /// - Parameters:
-    ///   - directory: takes the place of both default directories.
-    ///   - subject: the receiver and the endpoints. Each subject has a ledger of its own.
+    ///   - directory: A directory that replaces both default directories.
+    ///   - subject: The receiver and the endpoints. Each subject has its own ledger.
     init(directory: String?, subject: String) throws(CommandError) {
         let name = Array(Array(subject.utf8).withUnsafeBytes(Digest.sha256).prefix(8)).hex() + ".json"
         let working = directory ?? Self.memoryDirectory
@@ -36,10 +36,12 @@ package final class LedgerFiles {
             let problem = "cannot keep the state of the notifications in \(working): \(errorText(errno))"
             throw CommandError(.io, problem + ". Run the command as root, or give --state-dir")
         }
+
         let paths = (working: "\(working)/\(name)", copy: directory == nil ? "\(Self.diskDirectory)/\(name)" : nil)
         lock = descriptor
         path = paths.working
         copyPath = paths.copy
+
         // Without its ledger the doctor repeats notifications, which is better than sending none.
         ledger = Self.read(paths.working) ?? paths.copy.flatMap(Self.read) ?? NotificationLedger()
         let boot = (try? HostFiles.read("/proc/sys/kernel/random/boot_id"))?.trimmed ?? ""
@@ -55,6 +57,7 @@ package final class LedgerFiles {
                 throw CommandError(.io, error.message)
             }
         }
+
         guard let copyPath, Self.read(copyPath) ?? NotificationLedger() != ledger.lasting else { return }
         do {
             mkdir(Self.diskDirectory, 0o700)

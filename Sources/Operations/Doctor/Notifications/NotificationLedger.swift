@@ -2,13 +2,13 @@ import MartletDiagnosis
 import MartletPrimitives
 import MartletToolSupport
 
-/// Decides from one verdict after another which notifications are due. Pure.
+/// Decides from successive verdicts which notifications are due. It does no I/O.
 ///
-/// A finding begins when it is still there after `patience`, and ends when it has been away for as long. So a restart
-/// or an election causes no notification, and a finding that comes and goes causes one. Times are seconds of the
-/// monotonic clock of one boot: the wall clock may be wrong, and may jump.
+/// A finding is announced when it has lasted for `patience`, and is resolved when it has been absent for as long. So a
+/// restart or an election causes no notification, and a finding that comes and goes causes one. Times are seconds on
+/// the monotonic clock of one boot, because the wall clock may be wrong, and may jump.
 struct NotificationLedger: Report, Equatable {
-    /// A slow disk causes these, and only a new disk ends them.
+    /// These rules cause no notification. A slow disk triggers them, and only a new disk resolves them.
     static let quietRules: Set<Rule> = [.slowDisk, .frequentElections]
     private static let outboxMessagesMax = 100
     /// ntfy turns a longer notification into an attachment.
@@ -82,12 +82,14 @@ struct NotificationLedger: Report, Equatable {
     ) -> [String] {
         let coverage = verdict.coverage
         if coverage.isWhole, !coverage.skippedRules.contains(ObjectCheck.rule) { lastScan = now }
+
         let findings = verdict.findings.filter(Self.needsNotification)
         entries.removeAll { ignored.contains($0.rule) }
         for finding in findings {
             if entries.contains(where: { $0.rule == finding.rule && $0.member == finding.member }) { continue }
             entries.append(Entry(rule: finding.rule, member: finding.member, firstSeen: now))
         }
+
         var messages: [String] = []
         var kept: [Entry] = []
         for var entry in entries {
@@ -102,6 +104,7 @@ struct NotificationLedger: Report, Equatable {
                     messages.append(Self.message(lines, from: host))
                 }
             } else if !entry.announced.isEmpty, !coverage.covers(entry) {
+                // The rule could not be checked, so the problem may still exist.
                 entry.lastSeen = now
             } else if now - entry.lastSeen >= patience {
                 if !entry.announced.isEmpty { messages.append(Self.message(["ENDED: " + entry.announced], from: host)) }
@@ -109,6 +112,7 @@ struct NotificationLedger: Report, Equatable {
             }
             kept.append(entry)
         }
+
         entries = kept
         outbox = Array((outbox + messages).suffix(Self.outboxMessagesMax))
         return messages

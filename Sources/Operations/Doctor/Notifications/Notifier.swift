@@ -3,7 +3,7 @@ import MartletHost
 package import MartletPrimitives
 package import MartletToolSupport
 
-/// Whom a run of `doctor` tells of its findings. The fields have the meaning of its flags.
+/// The flags of `doctor` that control notifications.
 package struct NotificationRequest {
     package var notify: String?
     package var heartbeat: String?
@@ -27,12 +27,14 @@ package struct Notifier {
 
     package init(_ options: NotificationRequest, _ settings: DoctorSettings) throws(CommandError) {
         guard options.notifyAfter.nanoseconds >= 0 else { throw .badArguments("--notify-after must not be negative") }
+
         let namesURL = options.notify != nil || options.heartbeat != nil
         let usesSettings = options.timer || options.testMessage && !namesURL
         func receiver(_ given: String?, _ setting: String, _ flag: String) throws(CommandError) -> Receiver? {
             guard let url = given ?? (usesSettings && !setting.isEmpty ? setting : nil) else { return nil }
             return try Receiver(url, flag: flag)
         }
+
         self.options = options
         notify = try receiver(options.notify, settings.notify, "--notify")
         heartbeat = try receiver(options.heartbeat, settings.heartbeat, "--heartbeat")
@@ -42,6 +44,7 @@ package struct Notifier {
         guard notify != nil || heartbeat != nil else {
             throw .badArguments("this host has no URL for notifications: give --notify or --heartbeat")
         }
+
         if let notify {
             try await notify.postTest()
             Output.write(text: "Sent a test notification.\n")
@@ -59,7 +62,8 @@ package struct Notifier {
             directory: options.stateDir, subject: ([notify?.url ?? ""] + endpoints).joined(separator: " "))
     }
 
-    /// A receiver that fails does not keep the other from being called.
+    /// Sends the notifications that are due, and the heartbeat if all is well. If one receiver fails, the other is
+    /// still tried.
     package func report(_ verdict: Verdict, ignoring ignored: Set<String>, to files: LedgerFiles?)
         async throws(CommandError)
     {
@@ -67,12 +71,14 @@ package struct Notifier {
         do throws(CommandError) {
             if let files { try await sendMessages(verdict, ignored, files) }
         } catch { failure = error }
+
         if !verdict.findings.contains(where: NotificationLedger.needsNotification) {
             do throws(CommandError) { try await heartbeat?.fetch() } catch {
                 if let failure { Output.error("Error: \(failure)") }
                 throw error
             }
         }
+
         if let failure { throw failure }
     }
 
@@ -83,13 +89,16 @@ package struct Notifier {
         let messages = files.ledger.note(
             verdict, ignoring: ignored, host: HostNetwork.fullHostName, now: LedgerFiles.now,
             patience: options.notifyAfter.seconds)
+
         if options.timer {
             for message in messages { Output.error(message) }
         } else if files.ledger.entries.contains(where: { $0.announced.isEmpty }) {
             Output.error("A new finding is sent if a run after \(options.notifyAfter) still has it (--notify-after).")
         }
+
         if notify == nil { files.ledger.outbox = [] }
         try files.save()
+
         while let notify, let message = files.ledger.outbox.first {
             do throws(CommandError) {
                 try await notify.post(

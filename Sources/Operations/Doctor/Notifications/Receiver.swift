@@ -20,6 +20,7 @@ package struct Receiver {
         guard let scheme = ServerURL.scheme(of: url), scheme == .http || scheme == .https,
             url.utf8.allSatisfy({ (0x21...0x7e).contains($0) }), url.dropFirst(scheme.rawValue.count).hasPrefix("://")
         else { throw refusal }
+
         let rest = url.dropFirst(scheme.rawValue.count + 3).prefix { $0 != "#" }
         let authority = rest.prefix { $0 != "/" && $0 != "?" }
         let at = authority.lastIndex(of: "@")
@@ -27,12 +28,14 @@ package struct Receiver {
         guard let server = try? ServerURL("\(scheme)://\(host)", defaultPort: scheme == .https ? "443" : "80"),
             server.host != "", let endpoint = Endpoint(server.description)
         else { throw refusal }
+
         var headers = [("User-Agent", "martletctl")]
         if let at {
             let user = authority[..<at]
             let pair = Self.unescaped(user) + (user.contains(":") ? [] : [UInt8(ascii: ":")])
             headers.append(("Authorization", "Basic " + String(decoding: Base64.standard.encode(pair), as: UTF8.self)))
         }
+
         let path = String(rest[authority.endIndex...])
         self.url = url
         self.flag = flag
@@ -63,11 +66,13 @@ package struct Receiver {
         do throws(ClientError) {
             response = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout)
         } catch { throw CommandError(.badConnection, "\(flag): cannot reach \(endpoint): \(error)") }
-        // Healthchecks answers so for a check that does not exist.
+
+        // Healthchecks sends this response for a check that does not exist.
         if response.text.trimmed == "OK (not found)" {
             throw CommandError(
                 .badConnection, "\(flag): \(endpoint) responds \"OK (not found)\": it does not know this URL")
         }
+
         let status = response.status
         guard (200..<300).contains(status) else {
             let hint = (300..<400).contains(status) ? ": give the URL to which it redirects" : ""
