@@ -16,7 +16,8 @@ extension HostFacts {
             throw PlanRefusal("systemd has no unit martlet.service: install the package, or the tarball's units")
         }
 
-        let all = serviceContradictions + (asStoreOnly ?? isStoreOnly ? [] : k3sContradictions)
+        let ignoresK3s = asStoreOnly ?? isStoreOnly
+        let all = serviceContradictions + (ignoresK3s ? [] : k3sContradictions)
         guard let first = all.first else { return }
         throw PlanRefusal(
             all.count == 1 ? first : "these settings conflict with this command:" + all.map { "\n  " + $0 }.joined())
@@ -28,7 +29,8 @@ extension HostFacts {
     }
 
     var refusalOfHandMadeToken: PlanRefusal {
-        let (origin, name) = (k3s.handMadeToken?.origin ?? "", k3s.handMadeToken?.name ?? "")
+        let origin = k3s.handMadeToken?.origin ?? ""
+        let name = k3s.handMadeToken?.name ?? ""
         return PlanRefusal("\(origin) gives k3s a token that differs from this cluster's: remove `\(name)` there")
     }
 
@@ -37,9 +39,11 @@ extension HostFacts {
     /// - Parameter isChosen: True if the user has asked for SQLite. `HostFile.k3sSQLite` then overrides those settings.
     func checkWayToSQLite(isChosen: Bool) throws(PlanRefusal) {
         let others = ["datastore-endpoint", "cluster-init", "server"].compactMap(k3s.handMade).filter(\.isOn)
-        guard
-            let other = others.first(where: { !isChosen || k3s.overrides($0, .k3sSQLite) && $0.name.hasPrefix("data") })
-        else { return }
+        let conflicting = others.first { setting in
+            guard isChosen else { return true }
+            return k3s.overrides(setting, .k3sSQLite) && setting.name.hasPrefix("data")
+        }
+        guard let other = conflicting else { return }
 
         let choice = isChosen ? "" : ", or choose with --to sqlite or --to etcd"
         throw PlanRefusal(

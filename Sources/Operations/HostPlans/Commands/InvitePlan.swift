@@ -9,10 +9,67 @@ extension HostPlan {
         replacing replaced: String?, address: String?, seconds: Int64, electionTimers: String? = nil,
         isStoreOnly: Bool = false, on host: HostFacts
     ) throws(PlanRefusal) -> HostPlan {
-        let state = host.state
+        let store = try storeOfInviter(on: host)
+
+        var predecessors: [StoreFacts.Member] = []
+        for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
+            if let old = try predecessor(String(name), in: store, on: host) { predecessors.append(old) }
+        }
+
+        let replacesStoreOnly = store.hasQuorum && predecessors.count == 1 && predecessors[0].isStoreOnly
+        if isStoreOnly || replacesStoreOnly {
+            guard predecessors.allSatisfy(\.isStoreOnly), address == nil, electionTimers == nil else {
+                throw PlanRefusal(
+                    "a store-only member replaces no server, and needs no --address or --election-timers here")
+            }
+            return try inviteStoreOnly(to: store, seconds: seconds, on: host)
+        }
+
+        // Without a majority, this member first becomes a cluster of one. The rest is planned for that cluster.
+        let forcesNewCluster = !store.hasQuorum && !store.others.isEmpty
+        var expected = host
+        if forcesNewCluster {
+            try checkAllOthersAreLost(predecessors, in: store, on: host)
+            expected.store?.others = []
+            expected.store?.hasQuorum = true
+            expected.store?.contents = StoreFacts.Contents()
+            expected.store?.contents?.hasK3sData = true
+        } else if predecessors.count > 1 {
+            throw PlanRefusal("the cluster has its majority: replace one member at a time")
+        }
+
+        // `setup` prepares this host for other members. If it would change nothing, its checks are skipped too.
+        var request = SetupRequest()
+        request.isGrowing = true
+        request.address = address
+        request.electionTimers = electionTimers
+        var plan = try setupWithoutSaving(request, on: expected)
+        let changesHost = plan.steps.contains(.mark(.changing))
+        let preparation: [Step] = changesHost ? plan.steps.filter { $0 != .mark(nil) } : []
+
+        if forcesNewCluster {
+            plan.describeForcedCluster(without: store.others)
+            plan.steps = [.mark(.changing), .startMember(.forceNewCluster)] + preparation
+            plan.steps.append(.invite(replacing: nil, seconds: seconds))
+        } else {
+            plan.describeNewServer(replacing: predecessors.first, in: store, on: host)
+            plan.steps = preparation + [.invite(replacing: predecessors.first?.id, seconds: seconds)]
+        }
+
+        // The marker stays until the join code exists.
+        let hasMarker = host.state.progress != .idle || plan.steps.count > 1
+        if hasMarker { plan.steps.append(.mark(nil)) }
+        plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
+        return plan
+    }
+
+    /// Returns the host's store. Throws unless the host is a server that can invite others.
+    private static func storeOfInviter(on host: HostFacts) throws(PlanRefusal) -> StoreFacts {
         guard !host.isStoreOnly else {
             throw PlanRefusal("this host is a store-only member: run this command on a server")
         }
+
+        let state = host.state
         if state.isSetUp, state.holder == .lostStore, state.progress == .idle {
             throw PlanRefusal("\(HostPath.data) has lost its data: run this command on another member")
         }
@@ -20,79 +77,52 @@ extension HostPlan {
             let command = state.progress.unfinishedWork?.command ?? "martletctl setup"
             throw PlanRefusal("this host is not set up, or its setup did not finish: run `\(command)` first")
         }
+
         try host.checkNoCopy()
+        return store
+    }
 
-        var lost: [StoreFacts.Member] = []
-        for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
-            if let old = try predecessor(String(name), in: store, on: host) { lost.append(old) }
+    /// Throws unless the user has declared every other member lost, and none of them responds.
+    private static func checkAllOthersAreLost(
+        _ lost: [StoreFacts.Member], in store: StoreFacts, on host: HostFacts
+    ) throws(PlanRefusal) {
+        if let old = lost.first(where: { host.responding.contains($0.peerURL) }) {
+            throw PlanRefusal(
+                "the cluster has no majority, although \(old.title) responds: `martletctl doctor` shows the cause")
         }
-        if isStoreOnly || store.hasQuorum && lost.count == 1 && lost[0].isStoreOnly {
-            guard lost.allSatisfy(\.isStoreOnly), address == nil, electionTimers == nil else {
-                throw PlanRefusal(
-                    "a store-only member replaces no server, and needs no --address or --election-timers here")
-            }
-            return try inviteStoreOnly(to: store, seconds: seconds, on: host)
+        guard store.others.allSatisfy(lost.contains) else {
+            throw PlanRefusal(
+                "the cluster has no majority. Start its members; `martletctl doctor` shows why they are down. If "
+                    + "all others are permanently lost, give --replace "
+                    + "\(store.others.map(\.title).joined(separator: ","))")
         }
+    }
 
-        var after = host
-        var forcing: [Step] = []
-        if !store.hasQuorum, !store.others.isEmpty {
-            if let old = lost.first(where: { host.responding.contains($0.peerURL) }) {
-                throw PlanRefusal(
-                    "the cluster has no majority, although \(old.title) responds: `martletctl doctor` shows the cause"
-                )
-            }
-            guard store.others.allSatisfy(lost.contains) else {
-                throw PlanRefusal(
-                    "the cluster has no majority. Start its members; `martletctl doctor` shows why they are down. If "
-                        + "all others are permanently lost, give --replace "
-                        + "\(store.others.map(\.title).joined(separator: ","))"
-                )
-            }
-            forcing = [.mark(.changing), .startMember(.forceNewCluster)]
-            after.store?.others = []
-            after.store?.hasQuorum = true
-            after.store?.contents = StoreFacts.Contents()
-            after.store?.contents?.hasK3sData = true
-        } else if lost.count > 1 {
-            throw PlanRefusal("the cluster has its majority: replace one member at a time")
+    private mutating func describeForcedCluster(without others: [StoreFacts.Member]) {
+        let names = others.map(\.title).joined(separator: " and ")
+        tell("store", "has no majority, and gets no response from \(names): continue as the only member")
+        tell("", "Switch \(names) off permanently. Writes that this member has not received are lost.")
+
+        let othersMayHaveMajority = others.count(where: { !$0.isLearner }) > 1
+        if othersMayHaveMajority {
+            tell("warning", "if only this host is cut off, \(names) still accept writes, and all those writes are lost")
         }
+        question = "Continue?"
+    }
 
-        var request = SetupRequest()
-        request.isGrowing = true
-        request.address = address
-        request.electionTimers = electionTimers
-        var plan = try setupWithoutSaving(request, on: after)
-        // A host that is ready for others needs no check of its k3s.
-        if !plan.steps.contains(where: { $0 == .mark(.changing) }) { plan.steps = [] }
-
-        if !forcing.isEmpty {
-            let names = store.others.map(\.title).joined(separator: " and ")
-            plan.tell("store", "has no majority, and gets no response from \(names): continue as the only member")
-            plan.tell("", "Switch \(names) off permanently. Writes that this member has not received are lost.")
-            if store.others.count(where: { !$0.isLearner }) > 1 {
-                plan.tell(
-                    "warning",
-                    "if only this host is cut off, \(names) still accept writes, and all those writes are lost")
-            }
-            plan.question = "Continue?"
-        } else if let old = lost.first, host.responding.contains(old.peerURL) {
-            plan.tell("store", "\(old.title) responds. It is removed, and stops, when its replacement has joined")
-            plan.question = "Replace \(old.title) anyway?"
+    private mutating func describeNewServer(
+        replacing old: StoreFacts.Member?, in store: StoreFacts, on host: HostFacts
+    ) {
+        if let old, host.responding.contains(old.peerURL) {
+            tell("store", "\(old.title) responds. It is removed, and stops, when its replacement has joined")
+            question = "Replace \(old.title) anyway?"
         }
 
-        if forcing.isEmpty, lost.isEmpty, store.otherServers.count == 1,
-            let third = store.others.first(where: \.isStoreOnly)
-        {
-            plan.tell(
+        let addsThirdServer = old == nil && store.otherServers.count == 1
+        if addsThirdServer, let third = store.others.first(where: \.isStoreOnly) {
+            tell(
                 "store", "three servers need no store-only member. Afterwards: martletctl member remove \(third.title)")
         }
-
-        let invitation = Step.invite(replacing: forcing.isEmpty ? lost.first?.id : nil, seconds: seconds)
-        plan.steps = forcing + plan.steps.filter { $0 != .mark(nil) } + [invitation]
-        if state.progress != .idle || plan.steps.count > 1 { plan.steps.append(.mark(nil)) }
-        plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
-        return plan
     }
 
     /// Returns the member with this name or ID, or nil if an interrupted `invite` has removed it already.

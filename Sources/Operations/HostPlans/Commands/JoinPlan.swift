@@ -55,17 +55,7 @@ extension HostPlan {
 
         member.forgetBackups()
         member.claim(invitation.settings)
-        if let directory = invitation.settings[Settings.location] {
-            try host.checkLocation(directory)
-            if invitation.hasBackupsElsewhere, host.directories[directory]?.isOnStoreDisk == true {
-                throw PlanRefusal(
-                    "the cluster's backups go to \(directory), which is not mounted on this host: mount it")
-            }
-            plan.steps.append(.prepareDirectory(directory))
-            plan.tellOfSplitBackups(in: directory, on: host)
-        } else {
-            try host.checkCurlLibrary()
-        }
+        try plan.prepareBackupLocation(of: invitation, on: host)
 
         plan.tell(
             "store", "join \(invitation.names.joined(separator: ", ")) as \(member.name) at \(member.address ?? "")")
@@ -88,7 +78,8 @@ extension HostPlan {
         }
 
         if host.hasK3sOwnData { plan.tell("k3s", "stop it, and move \(host.titleOfK3sData) aside. Its pods will stop") }
-        if host.hasK3sOwnData || host.running.contains(.k3s) || host.store != nil && !isResumed {
+        let movesDataAside = host.hasK3sOwnData || (host.store != nil && !isResumed)
+        if movesDataAside || host.running.contains(.k3s) {
             plan.question = host.running.contains(.k3s) ? "Stop k3s and continue?" : "Continue?"
         }
 
@@ -108,6 +99,19 @@ extension HostPlan {
         let secrets = invitation.expectedSecrets(on: host)
         try plan.goOnAsSetup(request, with: invitation.expectedStore, secrets: secrets, on: host)
         return plan
+    }
+
+    /// Adds the step that prepares the cluster's backup directory. A code without a directory stands for a bucket.
+    private mutating func prepareBackupLocation(of invitation: Invitation, on host: HostFacts) throws(PlanRefusal) {
+        guard let directory = invitation.settings[Settings.location] else { return try host.checkCurlLibrary() }
+
+        try host.checkLocation(directory)
+        if invitation.hasBackupsElsewhere, host.directories[directory]?.isOnStoreDisk == true {
+            throw PlanRefusal("the cluster's backups go to \(directory), which is not mounted on this host: mount it")
+        }
+
+        steps.append(.prepareDirectory(directory))
+        tellOfSplitBackups(in: directory, on: host)
     }
 
     /// Throws if this host cannot join with this code.
@@ -149,7 +153,9 @@ extension Invitation {
     fileprivate var expectedStore: StoreFacts {
         var store = StoreFacts()
         store.others = zip(names, peerURLs).map { StoreFacts.Member(id: 0, name: $0, peerURL: $1) }
-        (store.hasQuorum, store.isEnrolled, store.cluster) = (true, true, cluster)
+        store.hasQuorum = true
+        store.isEnrolled = true
+        store.cluster = cluster
         store.contents = StoreFacts.Contents()
         store.contents?.hasK3sData = tokenHint != nil
         return store
@@ -164,7 +170,8 @@ extension Invitation {
 
         let own = host.k3s.token.flatMap { Self.hint(of: $0) == tokenHint ? $0 : nil }
         file.k3sToken = host.k3s.handMadeSecret ?? own ?? host.freshToken
-        (file.server, file.elections) = (server, elections)
+        file.server = server
+        file.elections = elections
         return file
     }
 

@@ -38,32 +38,32 @@ extension HostPlan {
     private mutating func giveUpData(in state: HostState, to choice: K3sDatastore?, on host: HostFacts)
         throws(PlanRefusal) -> Remainder
     {
-        var own = Remainder.nothing
-        if host.k3s.hasSQLite { own = .cluster(uid: host.k3s.cluster?.uid, in: .sqlite) }
-        if host.k3s.etcd != nil { own = .cluster(uid: host.k3s.cluster?.uid, in: .etcd) }
+        var existing = Remainder.nothing
+        if host.k3s.hasSQLite { existing = .cluster(uid: host.k3s.cluster?.uid, in: .sqlite) }
+        if host.k3s.etcd != nil { existing = .cluster(uid: host.k3s.cluster?.uid, in: .etcd) }
 
         switch (state.progress, state.membership) {
         case (.left, _), (.returnedToEtcd, _):
             tell("store", "finish an interrupted `martletctl leave`")
-            return own
+            return existing
         case (.joining, _) where host.store?.own?.isLearner != false:
             tell("store", "cancel the join. The next join removes this host from `martletctl member list`")
-            guard host.isK3sAttached else { return own }
+            guard host.isK3sAttached else { return existing }
             steps = host.disabling([.k3s]) + [.moveAsideK3s(keeping: host.k3s.usersFiles)]
             return .nothing
         case (_, .copy):
             clearCopy(on: host)
-            return host.hasK3sOwnData ? own : .nothing
+            return host.hasK3sOwnData ? existing : .nothing
         case (_, .amongOthers):
             try leaveOthers(on: host)
-            return host.hasK3sOwnData ? own : .nothing
+            return host.hasK3sOwnData ? existing : .nothing
         case (.importing, _), (.importAbandoned, _):
             discardStore(on: host)
-            return own
+            return existing
         default:
             guard host.isK3sAttached || host.k3s.isSQLiteBlocked else {
                 discardStore(on: host)
-                return own
+                return existing
             }
             let datastore = try giveDataBack(in: state, to: choice, on: host)
             return .cluster(uid: host.store?.cluster?.uid, in: datastore)
@@ -97,9 +97,9 @@ extension HostPlan {
         }
 
         let voters = store.others.filter { !$0.isLearner }
-        let up = voters.filter { host.responding.contains($0.peerURL) }
-        guard store.hasQuorum, up.count > voters.count / 2 else {
-            let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
+        let responding = voters.filter { host.responding.contains($0.peerURL) }
+        guard store.hasQuorum, responding.count > voters.count / 2 else {
+            let silent = store.others.filter { !responding.contains($0) }.map(\.title).joined(separator: ", ")
             throw PlanRefusal(
                 "the other members would have no majority\(silent.isEmpty ? "" : ", because \(silent) cannot vote"). "
                     + "Start them. Remove a lost member with `martletctl member remove ID`, or in a cluster of two "
@@ -112,7 +112,9 @@ extension HostPlan {
         question = "Continue?"
 
         steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
-        let endpoints: [String] = up.filter { !$0.isStoreOnly }.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
+        let endpoints: [String] = responding.filter { !$0.isStoreOnly }.compactMap {
+            MemberURL.client(ofPeer: $0.peerURL)
+        }
         steps += store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []
         // If it kept its directory, this k3s would start a second cluster with the keys of the first.
         if !host.hasK3sOwnData { steps.append(.moveAsideK3s(keeping: host.k3s.usersFiles)) }
@@ -169,7 +171,8 @@ extension HostPlan {
         let hasCluster = if case .cluster = remainder { true } else { false }
 
         // After a reboot, k3s may run its etcd with Martlet's settings.
-        if hasCluster, host.k3s.etcd != nil, host.isK3sAttached, host.running.contains(.k3s) {
+        let runsEtcdWhileAttached = host.k3s.etcd != nil && host.isK3sAttached && host.running.contains(.k3s)
+        if hasCluster, runsEtcdWhileAttached {
             steps += host.enabling(.k3s) + [.stop(.k3s)]
         }
 
@@ -199,9 +202,9 @@ extension HostPlan {
         switch remainder {
         case .cluster(let uid, let datastore) where host.isK3sWanted:
             let others = "On each server that has left before, one after another: systemctl enable --now k3s"
-            let hadOthers = host.settings[Settings.peerURL].flatMap(MemberURL.host).map(MemberURL.isLoopback) == false
-            return [.start(.k3s), .checkK3s(uid: uid), .report(Line("k3s", "runs on \(datastore.title)"))]
-                + (datastore == .etcd && hadOthers ? [.report(Line("next", others))] : [])
+            var steps: [Step] = [.start(.k3s), .checkK3s(uid: uid), .report(Line("k3s", "runs on \(datastore.title)"))]
+            if datastore == .etcd, host.hasNetworkPeerURL { steps.append(.report(Line("next", others))) }
+            return steps
         case .cluster(_, let datastore):
             let off = "is disabled, and stays off. To start it on \(datastore.title): systemctl enable --now k3s"
             return [.report(Line("k3s", off))]

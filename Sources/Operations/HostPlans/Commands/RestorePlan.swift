@@ -70,20 +70,11 @@ extension HostPlan {
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
 
-        let listed = backup.members + (host.store?.others ?? [])
         let others = host.otherMembers(besides: backup)
-        var rest = SetupRequest()
-        rest.address = request.address
-        rest.keepsK3sSettings = request.keepsK3sSettings
-        rest.isGrowing = listed.count > 1 && (backup.members.count > 1 || host.store?.others.isEmpty == false)
-        // An interrupted restore has left this member alone already.
-        if host.state.progress != .idle, host.recoveryFile(.inheritance)?.hadOtherMembers == true {
-            rest.isGrowing = true
-        }
-        rest.clusterUID = backup.cluster.uid
-        var member = try MemberSettings(rest, isShared: rest.isGrowing, on: host)
+        let setupRequest = requestForSetup(after: request, from: backup, on: host)
+        var member = try MemberSettings(setupRequest, isShared: setupRequest.isGrowing, on: host)
         var inheritance = inheritance(request, backup, on: host)
-        inheritance.hadOtherMembers = rest.isGrowing
+        inheritance.hadOtherMembers = setupRequest.isGrowing
         try host.checkHandMadeToken(against: inheritance.k3sToken)
         try host.checkPorts()
 
@@ -107,41 +98,30 @@ extension HostPlan {
         try plan.describe(others, request, on: host)
         plan.question = host.running.contains(.k3s) ? "Stop k3s and restore?" : "Restore?"
 
-        let order = RestoreOrder(
-            choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
-            ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
-        var marking: [Step] = [.mark(.restoring(command: request.command(choosing: backup.choice)))]
-        switch host.state.progress {
-        case .importing, .importAbandoned, .importedEtcd, .emptying, .bootstrapping, .joining, .left:
-            // These marks say what the store's data is, and hold until the restore has replaced it.
-            marking = []
-        case .joined, .restored:
-            // An earlier command's mark must not meet this one's secrets.
-            plan.steps = [.mark(.changing)]
-        case .idle, .untried, .changing, .adopting, .restoring, .leavingEtcd, .leaving, .returnedToEtcd: break
-        }
-
+        // Save all that a rerun needs, before anything is stopped.
+        let markers = markersOfRestore(request.command(choosing: backup.choice), after: host.state.progress)
+        plan.steps = markers.beforeSecrets
         for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))
         }
         if let transfer, !isNewServer, !transfer.differing.isEmpty { plan.steps += transfer.directorySteps }
         plan.steps.append(.write(.inheritance, inheritance.text))
-        plan.steps += marking
+        plan.steps += markers.afterSecrets
+
+        // Stop the services, and replace the data.
         plan.steps += host.stopping([.k3s, .volatileStore, .martlet])
         if !request.ignoresMembers, !others.isEmpty {
             plan.steps.append(.claimRestore(against: others.map(\.peerURL).distinct))
         }
+        let order = RestoreOrder(
+            choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
+            ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
         plan.steps += placing
         plan.steps += [.restore(order), .mark(.restored)]
-        plan.save(rest, on: host)
+        plan.save(setupRequest, on: host)
 
-        var restored = StoreFacts()
-        restored.cluster = backup.cluster
-        var after = host
-        // Trouble with the next backups must not keep a restored cluster down.
-        for path in after.directories.keys { after.directories[path]?.problem = nil }
-        try plan.goOnAsSetup(rest, with: restored, secrets: inheritance, on: after)
+        try plan.setUpAfterRestore(setupRequest, from: backup, secrets: inheritance, on: host)
 
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         if let third = others.first(where: \.isStoreOnly) {
@@ -150,6 +130,55 @@ extension HostPlan {
                 .report(Line("next", "Once two servers run again, bring \(third.title) back: \(command)")))
         }
         return plan
+    }
+
+    /// Returns the request for the `setup` that completes the restore.
+    private static func requestForSetup(
+        after restore: RestoreRequest, from backup: BackupFacts, on host: HostFacts
+    ) -> SetupRequest {
+        var request = SetupRequest()
+        request.address = restore.address
+        request.keepsK3sSettings = restore.keepsK3sSettings
+        request.clusterUID = backup.cluster.uid
+
+        // An interrupted restore may have removed the other members from the store already.
+        let listed = backup.members + (host.store?.others ?? [])
+        let hadOthersBeforeInterruption =
+            host.state.progress != .idle && host.recoveryFile(.inheritance)?.hadOtherMembers == true
+        request.isGrowing = listed.count > 1 || hadOthersBeforeInterruption
+        return request
+    }
+
+    /// Returns the markers to write before and after `HostFile.inheritance`.
+    ///
+    /// - Parameter command: The command that finishes the restore after an interruption.
+    private static func markersOfRestore(
+        _ command: String, after progress: HostState.Progress
+    ) -> (beforeSecrets: [Step], afterSecrets: [Step]) {
+        let restoring = Step.mark(.restoring(command: command))
+        switch progress {
+        case .importing, .importAbandoned, .importedEtcd, .emptying, .bootstrapping, .joining, .left:
+            // These markers describe the store's data, so they stay until the restore has replaced it.
+            return ([], [])
+        case .joined, .restored:
+            // With the earlier command's marker, `setup` would apply this restore's secrets to the old data.
+            return ([.mark(.changing)], [restoring])
+        case .idle, .untried, .changing, .adopting, .restoring, .leavingEtcd, .leaving, .returnedToEtcd:
+            return ([], [restoring])
+        }
+    }
+
+    private mutating func setUpAfterRestore(
+        _ request: SetupRequest, from backup: BackupFacts, secrets: RecoveryFile, on host: HostFacts
+    ) throws(PlanRefusal) {
+        var restored = StoreFacts()
+        restored.cluster = backup.cluster
+
+        // A problem with future backups must not keep a restored cluster down.
+        var expected = host
+        for path in expected.directories.keys { expected.directories[path]?.problem = nil }
+
+        try goOnAsSetup(request, with: restored, secrets: secrets, on: expected)
     }
 
     /// Throws if other members run. The refusal has the plan, so that the user sees it before stopping them.
@@ -192,9 +221,10 @@ extension HostPlan {
             transfer.describe(in: &self)
         } else {
             // The server keeps its settings, which the user may have changed on purpose.
-            let (own, then) = (SharedSettings(host.k3s.recordedSettings), transfer.record.shared)
-            for key in (own.contradictions(with: then) + then.contradictions(with: own)).distinct {
-                tell("k3s", own.difference(key, from: then, "at that moment"))
+            let current = SharedSettings(host.k3s.recordedSettings)
+            let saved = transfer.record.shared
+            for key in (current.contradictions(with: saved) + saved.contradictions(with: current)).distinct {
+                tell("k3s", current.difference(key, from: saved, "at that moment"))
             }
             for file in transfer.differing where file.role != .manifest {
                 tell("file", "\(file.path) has changed since")
@@ -233,8 +263,8 @@ extension HostPlan {
         _ request: RestoreRequest, _ backup: BackupFacts, on host: HostFacts
     ) -> RecoveryFile {
         var file = request.key ?? RecoveryFile()
-        let given = file.settings[Settings.recipients] ?? file.keys.first?.recipient
-        let own = host.settings[Settings.recipients]
+        let givenRecipients = file.settings[Settings.recipients] ?? file.keys.first?.recipient
+        let ownRecipients = host.settings[Settings.recipients]
         let hasOwnKey = host.recoveryFile(.identity) != nil
         file.earlierK3sTokens = file.k3sTokens
 
@@ -251,7 +281,8 @@ extension HostPlan {
         file.k3sToken = tokens.compactMap { $0 }.first { !$0.isEmpty } ?? (backup.hasK3sData ? "" : host.freshToken)
 
         file.settings = file.settings.overridden(by: host.settings.shared)
-        let recipients = [given, hasOwnKey || given != nil ? own : nil].compactMap { $0 }
+        let hasAnyKey = hasOwnKey || givenRecipients != nil
+        let recipients = [givenRecipients, hasAnyKey ? ownRecipients : nil].compactMap { $0 }
         file.settings[Settings.recipients] =
             recipients.flatMap { $0.split(separator: ",") }.distinct.joined(separator: ",")
 
@@ -288,12 +319,21 @@ extension HostPlan {
                 "Pods that are not in the backup will stop. Leases that were in memory are dropped, and created again.")
         }
 
+        requireConfirmationIfInDoubt(request, backup, on: host)
+    }
+
+    /// Makes `--yes` insufficient if this may be the wrong backup, or if k3s could not use it.
+    private mutating func requireConfirmationIfInDoubt(
+        _ request: RestoreRequest, _ backup: BackupFacts, on host: HostFacts
+    ) {
         var isDoubtful = backup.hasSeveralHistories
+
         let isNewest = backup.revision >= backup.newestRevision
-        let isSilent = host.now - backup.newestSeconds > Self.staleSeconds
+        let isStale = host.now - backup.newestSeconds > Self.staleSeconds
         let mayBeOwnDirectory = host.directories[backup.location]?.isOnNetwork == false
         let hadOthers = backup.members.count > 1 || host.store?.others.isEmpty == false
-        if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnDirectory {
+        let mayLackWrites = (host.store?.revision).map { $0 > backup.newestRevision } ?? mayBeOwnDirectory
+        if isNewest, isStale, hadOthers, mayLackWrites {
             tell(
                 "warning",
                 "only the leader writes backups, and this directory may lack those written after another member became "
@@ -301,8 +341,9 @@ extension HostPlan {
             isDoubtful = true
         }
 
-        let lacksToken = backup.hasK3sData && backup.k3sToken == nil || backup.secrets.isMissing
-        needsPerson = (isDoubtful || lacksToken) && request.history == nil && request.chain == nil
+        let lacksToken = backup.hasK3sData && backup.k3sToken == nil
+        let isChosenExplicitly = request.history != nil || request.chain != nil
+        needsPerson = (isDoubtful || lacksToken || backup.secrets.isMissing) && !isChosenExplicitly
         if needsPerson { tell("", "To restore this backup without a prompt, give --yes --history \(backup.history).") }
     }
 }

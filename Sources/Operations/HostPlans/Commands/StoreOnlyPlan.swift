@@ -2,7 +2,7 @@
 /// none of their secrets.
 extension HostPlan {
     /// What the user must know before the data goes to another machine.
-    private static let priceOfStoreOnly: [Line] = [
+    private static let warningsOfStoreOnly: [Line] = [
         Line(
             "warning", "whoever can read its data directory or volume has all Secrets, and can administer the cluster"),
         Line("disk", "it writes every few seconds, so the disks of its machine will not spin down"),
@@ -29,7 +29,8 @@ extension HostPlan {
             guard let release = server.release, store.hasQuorum else {
                 throw PlanRefusal("\(server.title) does not respond. Start it: all servers must run for this command")
             }
-            guard !release.split(separator: ".").map({ Int($0) ?? 0 }).lexicographicallyPrecedes([0, 7]) else {
+            let version: [Int] = release.split(separator: ".").map { Int($0) ?? 0 }
+            guard !version.lexicographicallyPrecedes([0, 7]) else {
                 throw PlanRefusal(
                     "\(server.title) runs Martlet \(release), and a store-only member needs 0.7.0: upgrade it")
             }
@@ -39,7 +40,7 @@ extension HostPlan {
         plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and writes no backups")
         let old: StoreFacts.Member? = store.others.first(where: \.isStoreOnly)
         if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the join code is used") }
-        plan.summary += priceOfStoreOnly
+        plan.summary += warningsOfStoreOnly
         plan.steps = [.inviteStoreOnly(replacing: old?.id, seconds: seconds)]
         return plan
     }
@@ -77,7 +78,8 @@ extension HostPlan {
             return try setup(request, on: host)
         }
 
-        guard !host.isK3sAttached, !state.isSetUp || host.isStoreOnly else {
+        let isServer = host.isK3sAttached || (state.isSetUp && !host.isStoreOnly)
+        guard !isServer else {
             throw PlanRefusal(
                 "this host is set up as a server, and a store-only member needs a machine of its own. Use another "
                     + "machine, or run `martletctl leave` here first")
@@ -92,7 +94,7 @@ extension HostPlan {
         var plan = HostPlan()
         let identity: String = "as \(member.name) at \(member.address ?? "")"
         plan.tell("store", "join \(invitation.names.joined(separator: ", ")) \(identity), as a store-only member")
-        plan.summary += priceOfStoreOnly
+        plan.summary += warningsOfStoreOnly
 
         let isResumed: Bool = state.progress == .joining(invitation: invitation.id)
         if !isResumed {
@@ -125,9 +127,8 @@ extension HostPlan {
     static func setupStoreOnly(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         let state: HostState = host.state
         guard state.progress.leavesDataAlone else {
-            throw state.progress.isJoining
-                ? PlanRefusal("a join was interrupted: repeat `martletctl join`, with a new join code if necessary")
-                : HostFacts.refusalOfInterruptedLeave
+            guard state.progress.isJoining else { throw HostFacts.refusalOfInterruptedLeave }
+            throw PlanRefusal("a join was interrupted: repeat `martletctl join`, with a new join code if necessary")
         }
         guard request.backupLocation == nil, request.key == nil, request.electionTimers == nil,
             request.startsAfresh == nil
@@ -146,13 +147,14 @@ extension HostPlan {
         try host.checkStoreDisk()
         try HostGoal.checkURLs(of: request)
 
-        let all: SetupRequest = request.completed(by: SetupRequest(savedOn: host))
-        let member = try MemberSettings(all, isShared: true, isStoreOnly: true, on: host)
+        let completed: SetupRequest = request.completed(by: SetupRequest(savedOn: host))
+        let member = try MemberSettings(completed, isShared: true, isStoreOnly: true, on: host)
 
         var plan = HostPlan()
-        var changes: [Step] = host.writing(.record, host.recordOfStoreOnly(all).text) + member.steps
+        var changes: [Step] = host.writing(.record, host.recordOfStoreOnly(completed).text) + member.steps
         changes += host.enabling(.martlet)
-        if !member.steps.isEmpty || store.contents == nil || state.progress == .changing {
+        let needsStart = !member.steps.isEmpty || store.contents == nil || state.progress == .changing
+        if needsStart {
             plan.tell("store", "start it as \(member.name) at \(member.address ?? ""), as a store-only member")
             changes.append(
                 member.peerURL == host.settings[Settings.peerURL] ? .startMember(nil) : .startMemberAtNewAddress)
@@ -172,20 +174,20 @@ extension HostPlan {
         try host.checkHandMadeSettings()
         var plan = HostPlan()
         let servers: [StoreFacts.Member] = host.store?.others.filter { !$0.isLearner } ?? []
-        let up: [StoreFacts.Member] = servers.filter { host.responding.contains($0.peerURL) }
+        let responding: [StoreFacts.Member] = servers.filter { host.responding.contains($0.peerURL) }
 
         if host.state.progress != .left, let store = host.store, let own = store.own, !store.isCopy {
             plan.question = "Continue?"
             if store.hasQuorum {
-                guard up.count > servers.count / 2 else {
-                    let silent: String = servers.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
+                guard responding.count > servers.count / 2 else {
+                    let silent = servers.filter { !responding.contains($0) }.map(\.title).joined(separator: ", ")
                     throw PlanRefusal("the servers would have no majority without this member. First start \(silent)")
                 }
 
                 plan.tell(
                     "store", "leave \(servers.map(\.title).joined(separator: ", ")), and move this host's data aside")
                 if servers.count == 2 { plan.tell("", "Two servers without a third vote stop when either fails.") }
-                let endpoints: [String] = up.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
+                let endpoints: [String] = responding.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
                 plan.steps = [.mark(.leaving), .removeMember(own.id, through: endpoints)]
             } else {
                 plan.tell("store", "no cluster responds to this member. Move its data aside")

@@ -26,8 +26,9 @@ extension HostFacts {
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
 
         let needed = Self.importFactor * etcd.sizeBytes + Self.logBytes
-        let room = Self.lackOfSpace(etcd.freeBytesForStore, needed, on: disks.directoryBesideK3s ?? HostPath.data)
-        try Self.check(obstacles(in: etcd) + room)
+        let directory = disks.directoryBesideK3s ?? HostPath.data
+        let lackOfSpace = Self.lackOfSpace(etcd.freeBytesForStore, needed, on: directory)
+        try Self.check(obstacles(in: etcd) + lackOfSpace)
 
         guard !etcd.others.isEmpty else { return }
 
@@ -85,7 +86,7 @@ extension HostFacts {
             ]
         }
 
-        if !etcd.others.isEmpty, !etcd.hasQuorum { return [wayToMajority(without: etcd.others)] }
+        if !etcd.others.isEmpty, !etcd.hasQuorum { return [adviceOnLostMajority(without: etcd.others)] }
 
         var found = etcd.others.filter { $0.isLearner || etcd.silent.contains($0.id) }.map {
             "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not respond in etcd"). Wait for its "
@@ -111,7 +112,7 @@ extension HostFacts {
             }
     }
 
-    private func wayToMajority(without others: [StoreFacts.Member]) -> String {
+    private func adviceOnLostMajority(without others: [StoreFacts.Member]) -> String {
         let server = k3s.handMade("server").map { ", remove `server` from \($0.origin)" } ?? ""
         return
             "k3s' etcd has no majority: start k3s on all servers. If "
@@ -122,8 +123,8 @@ extension HostFacts {
     }
 
     static func lackOfSpace(_ free: UInt64, _ needed: UInt64, on directory: String) -> [String] {
-        free < needed
-            ? ["the disk of \(directory) has \(free >> 20) MiB free, and needs \((needed >> 20) + 1) MiB"] : []
+        guard free < needed else { return [] }
+        return ["the disk of \(directory) has \(free >> 20) MiB free, and needs \((needed >> 20) + 1) MiB"]
     }
 
     static func check(_ obstacles: [String]) throws(PlanRefusal) {

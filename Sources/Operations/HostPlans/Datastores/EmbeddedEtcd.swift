@@ -47,9 +47,9 @@ extension HostPlan {
         if let etcd = host.k3s.etcd {
             if !etcd.isRemoved { try host.checkEtcdIsKnown(etcd) }
 
-            // With another ID, k3s was started after the removal, and has made an empty etcd.
-            let isOut = etcd.isRemoved || etcd.others.isEmpty && leaving != nil && leaving != etcd.ownID
-            if isOut {
+            // A new member ID means that k3s was started after the removal, and has created an empty etcd.
+            let hasNewEtcd = etcd.others.isEmpty && leaving != nil && leaving != etcd.ownID
+            if etcd.isRemoved || hasNewEtcd {
                 plan.tell("etcd", "has removed this server. Stop and disable k3s, and move \(host.layout.etcd) aside")
                 plan.question = "Continue?"
                 plan.steps = [.mark(.leavingEtcd(member: leaving ?? etcd.ownID)), .retireK3s]
@@ -80,8 +80,8 @@ extension HostPlan {
         // After a reboot, the other of two members needs this one for the majority that removes it.
         let needsStart = isResumed && !etcd.hasQuorum && etcd.whereabouts == .here
         if !needsStart {
-            let room = HostFacts.lackOfSpace(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
-            try HostFacts.check(host.obstacles(in: etcd) + room)
+            let lackOfSpace = HostFacts.lackOfSpace(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
+            try HostFacts.check(host.obstacles(in: etcd) + lackOfSpace)
         }
 
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")

@@ -144,8 +144,8 @@ package struct HostFacts: Sendable {
     /// True if the URL leads to this host.
     package func isOwn(_ url: String) -> Bool {
         guard let host = MemberURL.host(of: url) else { return true }
-        return MemberURL.isLoopback(host) || addresses.contains(host)
-            || hasOwnSettings && url == settings[Settings.peerURL]
+        if MemberURL.isLoopback(host) || addresses.contains(host) { return true }
+        return hasOwnSettings && url == settings[Settings.peerURL]
     }
 }
 

@@ -132,7 +132,10 @@ package struct K3sFacts: Sendable {
     func overrides(_ setting: Setting, _ file: HostFile) -> Bool {
         var layout = HostLayout()
         layout.k3sSettings = settingsFile
-        return setting.source == .flag || setting.source == .file && setting.origin > layout.path(file)
+
+        // k3s reads its files in the order of their names.
+        let isInLaterFile = setting.source == .file && setting.origin > layout.path(file)
+        return setting.source == .flag || isInLaterFile
     }
 
     /// False if the user's arguments would hide Martlet's, or Martlet's the user's.
@@ -146,7 +149,8 @@ package struct K3sFacts: Sendable {
 
         // Before 1.24, k3s keeps only the last occurrence of a repeated argument.
         let numbers = version.split(separator: ".").compactMap { Int($0) }
-        return !hasOverrides || numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
+        let keepsRepeatedArguments = numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
+        return !hasOverrides || keepsRepeatedArguments
     }
 
     /// The setting by which the user gives k3s a token. `token-file` overrides `token`, wherever each is set.

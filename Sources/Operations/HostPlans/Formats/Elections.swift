@@ -96,7 +96,8 @@ extension K3sFacts {
     /// False if the user has set a timer of the component, or has a list that hides the commands' arguments.
     func takesElectionTimers(_ component: String) -> Bool {
         let lists: [Setting] = settings.filter { $0.name == component && !$0.isOwn }
-        return !lists.contains { !$0.appends && overrides($0, .k3sElections) }
-            && !lists.flatMap(\.values).map(Elections.flag).contains(where: Elections.flags.contains)
+        let hidesArguments = lists.contains { !$0.appends && overrides($0, .k3sElections) }
+        let setsTimer = lists.flatMap(\.values).map(Elections.flag).contains(where: Elections.flags.contains)
+        return !hidesArguments && !setsTimer
     }
 }

@@ -64,7 +64,7 @@ package struct Invitation: Equatable, Sendable {
         isStoreOnly = fields["o"] != nil
         elections = fields["g"].flatMap { Elections(text: $0) } ?? Elections()
         tokenHint = fields["t"]
-        server = fields["r"].map { ServerRecord(text: String($0.map { $0 == "," ? " " : $0 == ";" ? "\n" : $0 })) }
+        server = fields["r"].map { ServerRecord(text: Self.replacing([",": " ", ";": "\n"], in: $0)) }
         cluster = fields["k"].flatMap { Int64($0) }.map {
             ClusterFacts(uid: fields["u"], createdSeconds: fields["c"].flatMap { Int64($0) }, keyCount: $0)
         }
@@ -78,14 +78,18 @@ package struct Invitation: Equatable, Sendable {
     package var code: String {
         var fields = settings
         fields["i"] = id
-        fields[isStoreOnly ? "o" : "s"] = isStoreOnly ? "1" : Self.encode(secret)
+        if isStoreOnly {
+            fields["o"] = "1"
+        } else {
+            fields["s"] = Self.encode(secret)
+        }
         fields["g"] = elections.text.isEmpty ? nil : elections.text
         fields["e"] = "\(expiry)"
         fields["n"] = names.joined(separator: ",")
         fields["p"] = peerURLs.joined(separator: ",")
         fields["b"] = hasBackupsElsewhere ? "1" : nil
         fields["t"] = tokenHint
-        fields["r"] = server.map { String($0.text.map { $0 == " " ? "," : $0 == "\n" ? ";" : $0 }) }
+        fields["r"] = server.map { Self.replacing([" ": ",", "\n": ";"], in: $0.text) }
         fields["u"] = cluster?.uid
         fields["c"] = cluster?.createdSeconds.map { "\($0)" }
         fields["k"] = cluster.map { "\($0.keyCount)" }
@@ -94,6 +98,11 @@ package struct Invitation: Equatable, Sendable {
             elections.endangersOldServers && Elections.respectsHolder(server?.release ?? "") == false
         return token + "." + Self.encode(Array((fields.text + Self.checksum(token + fields.text)).utf8))
             + (needsTimers ? Self.suffix : "")
+    }
+
+    /// Replaces the separators of a server record, so that it fits into one unquoted field, or restores them.
+    private static func replacing(_ separators: [Character: Character], in text: String) -> String {
+        String(text.map { separators[$0] ?? $0 })
     }
 
     private static func encode(_ bytes: [UInt8]) -> String { String(decoding: Base64.url.encode(bytes), as: UTF8.self) }

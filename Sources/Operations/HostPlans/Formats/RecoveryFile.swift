@@ -87,8 +87,9 @@ package struct RecoveryFile: Equatable, Sendable {
                 $0.key == Settings.location || $0.key.hasPrefix("ETCD_BACKUP_S3_") || $0.key.hasPrefix("AWS_")
             }
         }
-        return !keys.allSatisfy(other.keys.contains) || access(self) != access(other)
-            || namedAttachments != other.namedAttachments
+
+        let hasNewKey = !keys.allSatisfy(other.keys.contains)
+        return hasNewKey || access(self) != access(other) || namedAttachments != other.namedAttachments
     }
 
     package var k3sTokens: [String] { ([k3sToken] + earlierK3sTokens).filter { !$0.isEmpty } }

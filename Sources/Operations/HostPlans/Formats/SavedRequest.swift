@@ -16,9 +16,8 @@ extension SetupRequest {
     package init(savedOn host: HostFacts) {
         self.init()
         let state = host.state
-        guard let text = host.files[.request], !state.progress.isSettled || state.holder == .formerEtcdPeers else {
-            return
-        }
+        let isPending = !state.progress.isSettled || state.holder == .formerEtcdPeers
+        guard let text = host.files[.request], isPending else { return }
 
         let lines = text.split(whereSeparator: \.isNewline).filter { $0.hasPrefix(Self.linePrefix) }
         let flags = Settings(text: lines.map { $0.dropFirst(Self.linePrefix.count) }.joined(separator: "\n"))
@@ -71,15 +70,17 @@ extension HostPlan {
     /// Adds the steps that save the flags before the first marker, replacing those of an earlier command, and that
     /// remove them once they are in effect.
     mutating func save(_ request: SetupRequest, on host: HostFacts) {
-        let ends: [Step] = [.mark(nil), .mark(.trying)]
-        var exists = host.files[.request] != nil
-        if let first = steps.firstIndex(where: \.isMark), !ends.contains(steps[first]) {
+        let finalMarkers: [Step] = [.mark(nil), .mark(.trying)]
+        var fileExists = host.files[.request] != nil
+        if let first = steps.firstIndex(where: \.isMark), !finalMarkers.contains(steps[first]) {
             let text = request.savedText
             steps.insert(contentsOf: text.map { host.writing(.request, $0) } ?? host.removing([.request]), at: first)
-            exists = text != nil
+            fileExists = text != nil
         }
 
-        if exists, let end = steps.firstIndex(where: ends.contains) { steps.insert(.remove(.request), at: end) }
+        if fileExists, let end = steps.firstIndex(where: finalMarkers.contains) {
+            steps.insert(.remove(.request), at: end)
+        }
     }
 }
 

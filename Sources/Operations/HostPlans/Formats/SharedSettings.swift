@@ -55,9 +55,16 @@ package struct SharedSettings: Equatable, Sendable {
         var settings: [String: [String]] = [:]
         for (key, value) in entries.sorted(by: { $0.key < $1.key }) {
             let parts = key.split(separator: "=", maxSplits: 1).map { String($0) }
-            let values = value.split(separator: "\n", omittingEmptySubsequences: false)
-            settings[parts[0], default: []] +=
-                parts.count == 1 ? [value] : parts[0] == "disable" ? [parts[1]] : values.map { "\(parts[1])=\($0)" }
+            let name = parts[0]
+
+            if parts.count == 1 {
+                settings[name, default: []].append(value)
+            } else if name == "disable" {
+                settings[name, default: []].append(parts[1])
+            } else {
+                let values = value.split(separator: "\n", omittingEmptySubsequences: false)
+                settings[name, default: []] += values.map { "\(parts[1])=\($0)" }
+            }
         }
         return settings
     }
@@ -94,8 +101,9 @@ package struct SharedSettings: Equatable, Sendable {
             if key.hasPrefix("disable=") { return value.isEmpty ? "not set" : "set" }
             return value.isEmpty ? "not set" : value.split(separator: "\n").joined(separator: ",")
         }
-        return key == Self.agentToken
-            ? "\(key) is not the same here and \(origin)" : "\(key) is \(text(self)) here, and \(text(other)) \(origin)"
+
+        if key == Self.agentToken { return "\(key) is not the same here and \(origin)" }
+        return "\(key) is \(text(self)) here, and \(text(other)) \(origin)"
     }
 
     /// The names for a plan, with the values that are neither long nor secret.
@@ -112,7 +120,9 @@ package struct SharedSettings: Equatable, Sendable {
 
     private mutating func add(_ argument: String, of name: String) {
         let parts = argument.drop { $0 == "-" }.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        let (key, value) = ("\(name)=\(parts[0])", parts.count > 1 ? String(parts[1]) : "true")
+        let key = "\(name)=\(parts[0])"
+        let value = parts.count > 1 ? String(parts[1]) : "true"
+
         let earlier = entries[key]?.split(separator: "\n").map { String($0) } ?? []
         entries[key] = (earlier + [value]).distinct.joined(separator: "\n")
     }

@@ -76,25 +76,36 @@ package struct HostState: Equatable, Sendable {
     init(_ host: HostFacts) {
         let mark = host.files[.unfinished].map { Unfinished(text: $0) }
         holder = Self.holder(of: host)
-        membership = host.store.map { $0.isCopy ? .copy : $0.others.isEmpty ? .alone : .amongOthers } ?? .noMember
+        membership = Self.membership(of: host.store)
         progress = Self.progress(mark, k3s: host.k3s)
         isSetUp = host.files[.record] != nil
         awaitsServers = mark == .importingEtcd(isShared: true)
     }
 
+    private static func membership(of store: StoreFacts?) -> Membership {
+        guard let store else { return .noMember }
+        if store.isCopy { return .copy }
+        return store.others.isEmpty ? .alone : .amongOthers
+    }
+
     private static func holder(of host: HostFacts) -> Holder {
-        let (k3s, isSetUp) = (host.k3s, host.files[.record] != nil)
-        guard host.store == nil else {
-            // k3s prefers its etcd to any setting.
+        let k3s = host.k3s
+        if host.store != nil {
+            // k3s runs an existing etcd, whatever its settings say.
             if k3s.etcd != nil { return .both(.etcd) }
             if host.isK3sAttached || k3s.isSQLiteBlocked { return .store }
             return k3s.hasSQLite ? .both(.sqlite) : .detachedStore
         }
+
+        let isSetUp = host.files[.record] != nil
         if !isSetUp, !host.isK3sAttached, k3s.etcd != nil { return .k3s(.etcd) }
-        // A server that was removed by the others, or was a copy, has saved no snapshot.
-        if !isSetUp, k3s.isSQLiteBlocked, k3s.hadEtcd || k3s.asksForEtcd && !host.isK3sAttached {
-            return .formerEtcdPeers
-        }
+
+        // A server that the others removed, or that was a copy, has saved no snapshot. Only its settings show that it
+        // was in an etcd.
+        let wasInEtcd = k3s.hadEtcd || (k3s.asksForEtcd && !host.isK3sAttached)
+        if !isSetUp, k3s.isSQLiteBlocked, wasInEtcd { return .formerEtcdPeers }
+
+        // Each of these signs shows that the host once had a store.
         if isSetUp || k3s.isSQLiteBlocked { return .lostStore }
         if host.isK3sAttached, k3s.token != nil { return .lostStore }
 

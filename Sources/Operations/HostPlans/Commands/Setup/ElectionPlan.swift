@@ -40,7 +40,9 @@ package struct ElectionPlan {
                 respectsHolder: record.flatMap { Elections.respectsHolder($0.release) } ?? respectsHolder)
         }
 
-        (self.choice, self.host, self.respectsHolder) = (choice, host, respectsHolder)
+        self.choice = choice
+        self.host = host
+        self.respectsHolder = respectsHolder
 
         // Move as far towards the goal as is safe. If the other servers' timers are unknown, keep the present ones.
         let present: Elections.Timers = managed.first.map { own.timers[$0] } ?? .kubernetes
@@ -66,8 +68,11 @@ package struct ElectionPlan {
     private func rivals(of own: Elections, among components: [Int]) -> [String] {
         peers.filter { peer in
             components.contains { index in
-                let (ours, theirs) = (own.timers[index], peer.elections.timers[index])
-                return !peer.respectsHolder && theirs.lease < ours.hold || !respectsHolder && ours.lease < theirs.hold
+                let ours = own.timers[index]
+                let theirs = peer.elections.timers[index]
+                let peerTakesOverEarly = !peer.respectsHolder && theirs.lease < ours.hold
+                let hostTakesOverEarly = !respectsHolder && ours.lease < theirs.hold
+                return peerTakesOverEarly || hostTakesOverEarly
             }
         }.map(\.name)
     }

@@ -33,13 +33,50 @@ struct HostGoal {
         try host.checkStoreDisk()
         try Self.checkURLs(of: given)
 
-        let state = host.state
         var request = given.completed(by: SetupRequest(savedOn: host))
         let situation = try HostSituation(request, on: host)
         let inherited = situation.isInherited ? host.recoveryFile(.inheritance) : request.key
-        request.isGrowing = given.isGrowing || situation == .restored && inherited?.hadOtherMembers == true
+        let growsAfterRestore = situation == .restored && inherited?.hadOtherMembers == true
+        request.isGrowing = given.isGrowing || growsAfterRestore
         let secrets = try Secrets(request, inherited: inherited, situation: situation, on: host)
 
+        // Choose the member's settings and its backup location.
+        let isShared = try Self.isShared(request, situation, on: host)
+        var member = try MemberSettings(request, isShared: isShared, on: host)
+        member.claim(inherited?.settings ?? Settings())
+        let location =
+            request.backupLocation ?? inherited?.settings[Settings.location] ?? host.settings[Settings.location]
+            ?? HostPath.localBackups
+        member.backUp(to: location, for: secrets.recipients)
+
+        // Choose k3s' settings. `join` and `restore` have checked the transfer before their first step.
+        let transfer = Self.transfer(inherited, situation, on: host)
+        if !situation.isInherited, !request.keepsK3sSettings { try transfer?.check() }
+        let k3sSettings = Self.sharedSettings(request, inherited, transfer, situation, on: host)
+        elections = try Self.elections(request, inherited, situation, isShared: member.address != nil, on: host)
+        service = Self.service(of: member, situation, on: host)
+
+        let recovery = Self.recoveryFile(secrets, member, k3sSettings, inherited: inherited, on: host)
+        newAttachments = recovery.namedAttachments.filter { host.attachments[$0.key] != $0.value }
+
+        self.transfer = transfer
+        self.k3sSettings = k3sSettings
+        self.request = request
+        self.given = given
+        self.host = host
+        self.state = host.state
+        self.situation = situation
+        self.member = member
+        self.location = location
+        self.recovery = recovery
+
+        try check()
+    }
+
+    /// Returns whether other hosts must reach the member. Throws for a cluster that the user manages by hand.
+    private static func isShared(
+        _ request: SetupRequest, _ situation: HostSituation, on host: HostFacts
+    ) throws(PlanRefusal) -> Bool {
         let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
         if hasOthers, host.store?.isEnrolled != true {
             throw PlanRefusal(
@@ -47,49 +84,33 @@ struct HostGoal {
         }
 
         // The servers that have left etcd are about to join, so the Leases stay on disk.
-        let hasShrunk = situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk || state.awaitsServers
-        let awaitsOthers = hasShrunk && request.address.map(MemberURL.isLoopback) != true
-        var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers || awaitsOthers, on: host)
-        member.claim(inherited?.settings ?? Settings())
+        let importsShrunkEtcd = situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk
+        let asksForLoopback = request.address.map(MemberURL.isLoopback) == true
+        let awaitsOthers = (importsShrunkEtcd || host.state.awaitsServers) && !asksForLoopback
+        return request.isGrowing || hasOthers || awaitsOthers
+    }
 
-        let location =
-            request.backupLocation ?? inherited?.settings[Settings.location] ?? host.settings[Settings.location]
-            ?? HostPath.localBackups
-        member.backUp(to: location, for: secrets.recipients)
+    private static func service(of member: MemberSettings, _ situation: HostSituation, on host: HostFacts) -> Service {
+        if hasOtherAPIServer(situation, on: host) { return .nothing }
+        if member.address != nil { return .shared }
+        return .single(keepsLeasesInMemory: host.k3s.canKeepLeasesInMemory)
+    }
 
+    /// Combines the secrets with the settings and files that a new machine needs to use the backups.
+    private static func recoveryFile(
+        _ secrets: Secrets, _ member: MemberSettings, _ k3sSettings: SharedSettings, inherited: RecoveryFile?,
+        on host: HostFacts
+    ) -> RecoveryFile {
         var recovery = secrets.file
         recovery.settings = member.effective.shared
         for path in Settings.attachments.compactMap({ recovery.settings[$0] }) {
             recovery.attachments[path] = inherited?.attachments[path] ?? host.attachments[path]
         }
 
-        let transfer = Self.transfer(inherited, situation, on: host)
-        // `join` and `restore` have checked that before their first step.
-        if !situation.isInherited, !request.keepsK3sSettings { try transfer?.check() }
-        let k3sSettings = Self.sharedSettings(request, inherited, transfer, situation, on: host)
-        let all = host.k3s.handMadeShared.entries.merging(k3sSettings.entries) { $1 }
-        recovery.k3sSettings = all.filter { K3sFacts.sharedNames.contains($0.key) }
-        if let path = all[SharedSettings.encryptionFile] { recovery.attachments[path] = host.attachments[path] }
-
-        elections = try Self.elections(request, inherited, situation, isShared: member.address != nil, on: host)
-        self.transfer = transfer
-        self.k3sSettings = k3sSettings
-        self.request = request
-        self.given = given
-        self.host = host
-        self.state = state
-        self.situation = situation
-        self.member = member
-        self.location = location
-        self.recovery = recovery
-
-        if Self.hasOtherAPIServer(situation, on: host) {
-            service = .nothing
-        } else {
-            service = member.address == nil ? .single(keepsLeasesInMemory: host.k3s.canKeepLeasesInMemory) : .shared
-        }
-        newAttachments = recovery.namedAttachments.filter { host.attachments[$0.key] != $0.value }
-        try check()
+        let shared = host.k3s.handMadeShared.entries.merging(k3sSettings.entries) { $1 }
+        recovery.k3sSettings = shared.filter { K3sFacts.sharedNames.contains($0.key) }
+        if let path = shared[SharedSettings.encryptionFile] { recovery.attachments[path] = host.attachments[path] }
+        return recovery
     }
 
     static func checkURLs(of request: SetupRequest) throws(PlanRefusal) {
@@ -116,8 +137,8 @@ struct HostGoal {
         var choice: Elections.Choice? = host.record?.electionTimers
         if let inviter { choice = inviter.choice }
         if situation == .restored { choice = inherited?.elections?.choice ?? choice }
-        let wasShared: Bool = host.settings[Settings.peerURL].flatMap(MemberURL.host).map(MemberURL.isLoopback) == false
-        if isShared, !wasShared, servers.isEmpty, !situation.isInherited { choice = choice ?? .patient }
+        let isSingleServerGrowing = isShared && !host.hasNetworkPeerURL && servers.isEmpty && !situation.isInherited
+        if isSingleServerGrowing { choice = choice ?? .patient }
 
         let records: [ServerRecord]? = servers.isEmpty ? [] : host.store?.contents?.servers
         return ElectionPlan(given ?? choice, beside: servers, records: records, inviter: inviter, on: host)
@@ -141,9 +162,9 @@ struct HostGoal {
             try host.checkImportOfEtcd(request, probes: (newAttachments.isEmpty ? [trial] : []) + testMessage)
         }
 
-        if situation.keepsStore, host.hasK3sOwnData, recovery.k3sToken.isEmpty,
-            host.store?.contents?.hasK3sData != false
-        {
+        let replacesClusterOfK3s = situation.keepsStore && host.hasK3sOwnData
+        let mayNeedToken = host.store?.contents?.hasK3sData != false
+        if replacesClusterOfK3s, mayNeedToken, recovery.k3sToken.isEmpty {
             throw PlanRefusal("k3s needs the token of the store's cluster: give the recovery file with --key FILE")
         }
     }
@@ -259,10 +280,15 @@ struct HostGoal {
             wanted.entries.merge(SharedSettings(inherited?.k3sSettings.mapValues { [$0] } ?? [:]).entries) { $1 }
         }
 
-        // A list of networks that k3s gets twice would stop it. A contradiction stays in sight of the doctor.
-        let own = host.k3s.handMadeShared.entries
-        let isSettled = request.keepsK3sSettings || transfer != nil || situation == .joined
-        wanted.entries = wanted.entries.filter { own[$0.key] == nil || own[$0.key] != $0.value && !isSettled }
+        let handMade = host.k3s.handMadeShared.entries
+        let prefersHandMade = request.keepsK3sSettings || transfer != nil || situation == .joined
+        wanted.entries = wanted.entries.filter { key, value in
+            guard let handMadeValue = handMade[key] else { return true }
+
+            // k3s exits if it gets a list of networks twice, so an equal value is dropped. An unresolved conflict
+            // stays, so that the doctor reports it.
+            return handMadeValue != value && !prefersHandMade
+        }
         return wanted
     }
 }

@@ -20,19 +20,19 @@ enum HostSituation: Equatable {
     /// Throws if a cluster would be abandoned without the user's consent, or if data is missing.
     init(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) {
         let state = host.state
-        let ofK3s: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty
+        let withoutStore: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty
 
         // The order matters: `--afresh` overrides all the cases that follow it.
         switch state.progress {
         case .leavingEtcd, .returnedToEtcd: throw HostFacts.refusalOfInterruptedLeave
-        case .joining where request.startsAfresh == true: self = ofK3s
+        case .joining where request.startsAfresh == true: self = withoutStore
         case _ where request.startsAfresh == true && host.canStartAfresh:
             guard state.membership != .amongOthers else {
                 throw PlanRefusal("this member has peers: run `martletctl leave` before --afresh")
             }
-            self = state.progress == .importing(.sqlite) ? .onSQLite : ofK3s
+            self = state.progress == .importing(.sqlite) ? .onSQLite : withoutStore
         case .importing(let datastore): self = .importing(datastore)
-        case .emptying: self = ofK3s
+        case .emptying: self = withoutStore
         case .bootstrapping where !host.hasK3sOwnData: self = .interrupted
         case .joined: self = .joined
         case .restored: self = .restored
@@ -141,8 +141,9 @@ extension HostFacts {
         let situation = "k3s has \(titleOfK3sData) in \(k3sDatastoreName), and the store has \(titleOfStore)"
         let toStore = "--no-afresh gives k3s the store's data, and moves k3s' own data aside"
 
-        // The same UID means that SQLite is a copy of long ago.
-        guard isAlone, k3s.cluster?.uid == nil || k3s.cluster?.uid != store?.cluster?.uid else {
+        // The same UID means that k3s' own datastore is an outdated copy of the store.
+        let isOutdatedCopy = k3s.cluster?.uid != nil && k3s.cluster?.uid == store?.cluster?.uid
+        guard isAlone, !isOutdatedCopy else {
             var refusal = PlanRefusal("\(situation). \(toStore)" + (isAlone ? ". --afresh does the opposite" : ""))
             refusal.offer = PlanRefusal.Offer(
                 question: "\(situation). Move k3s' \(k3sDatastoreName) aside, and give it the store's data?",

@@ -19,8 +19,9 @@ extension HostPlan {
         let recorded = store.own.flatMap { MemberURL.host(of: $0.peerURL) }.flatMap {
             MemberURL.isLoopback($0) ? nil : $0
         }
-        let hasMoved =
-            member.peerURL != host.settings[Settings.peerURL] || recorded.map { $0 != member.address } == true
+        let differsFromSettings = member.peerURL != host.settings[Settings.peerURL]
+        let differsFromMemberList = recorded != nil && recorded != member.address
+        let hasMoved = differsFromSettings || differsFromMemberList
         guard hasMoved || !moved.isEmpty else { return nil }
         if !moved.isEmpty { member.claim(Settings([Settings.movedMembers: moved])) }
 
@@ -40,16 +41,17 @@ extension HostPlan {
             advice += ". If the machine of \(container.title) has moved, recreate its container with the new address"
         }
 
-        var rest = request
-        rest.movedMembers = []
+        var setupRequest = request
+        setupRequest.movedMembers = []
         // The member's settings keep only the name and the address, so the user must repeat any other flags.
         var unused = request
-        (unused.name, unused.address) = (nil, nil)
+        unused.name = nil
+        unused.address = nil
         if unused.savedText != nil { advice += ". Afterwards, run here: \(unused.command)" }
 
         // Nothing is undone, because the old address is gone, and the other hosts need this member to find them.
         plan.steps =
-            member.steps + host.enabling(.martlet) + [.findMembers(advice: advice), .setUp(rest, expected: [])]
+            member.steps + host.enabling(.martlet) + [.findMembers(advice: advice), .setUp(setupRequest, expected: [])]
         return plan
     }
 
@@ -85,6 +87,11 @@ extension HostFacts {
             !MemberURL.isLoopback(address), !addresses.isEmpty, !addresses.contains(address)
         else { return nil }
         return address
+    }
+
+    /// True if the member's settings advertise an address that other hosts can reach.
+    var hasNetworkPeerURL: Bool {
+        settings[Settings.peerURL].flatMap(MemberURL.host).map(MemberURL.isLoopback) == false
     }
 
     /// False if the name and the address in the member's settings may be another host's.

@@ -10,7 +10,9 @@ struct ServerTransfer {
 
     /// Throws if the host's shared settings or policy files differ from the cluster's.
     func check() throws(PlanRefusal) {
-        let (own, cluster) = (host.k3s.handMadeShared, record.shared)
+        let own = host.k3s.handMadeShared
+        let cluster = record.shared
+
         // An outline contains no tokens, so the agent token cannot be compared with it.
         let keys = own.contradictions(with: cluster).filter {
             $0 != SharedSettings.agentToken || !record.tokens.isEmpty
@@ -49,10 +51,10 @@ struct ServerTransfer {
 
         // These directories will hold k3s' keys, and k3s does not change the mode of an existing one. So they are
         // created private.
-        let secret = K3sServerFiles.ofCluster.map { "\(host.layout.k3sServer)/\($0)" }.filter { directory in
+        let keyDirectories = K3sServerFiles.ofCluster.map { "\(host.layout.k3sServer)/\($0)" }.filter { directory in
             paths.contains { $0.hasPrefix(directory + "/") }
         }
-        steps += (secret + (missing.isEmpty ? [] : record.passedDirectories)).map { .makeDirectory($0) }
+        steps += (keyDirectories + (missing.isEmpty ? [] : record.passedDirectories)).map { .makeDirectory($0) }
 
         steps += zip(missing, paths).compactMap { file, path in file.content.map { .install(path: path, $0) } }
         return steps + directorySteps + (record.shared.auditDirectory.map { [.makeDirectory($0)] } ?? [])

@@ -26,7 +26,8 @@ package struct SetupRequest: Equatable, Sendable {
     package init() {}
 
     var testMessage: [Step] {
-        let (notify, heartbeat) = (notifyURL ?? "", heartbeatURL ?? "")
+        let notify = notifyURL ?? ""
+        let heartbeat = heartbeatURL ?? ""
         return notify.isEmpty && heartbeat.isEmpty ? [] : [.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat)]
     }
 }
@@ -89,9 +90,14 @@ struct Secrets {
             let mayHaveData = host.store?.contents.map { $0.hasK3sData || $0.hasKubernetesData } ?? (host.store != nil)
             // After a rotation on another server, the token in k3s' directory no longer decrypts the data.
             candidates = [
-                host.store?.contents?.fittingK3sTokens.first, mayHaveData ? nil : handMade,
-                host.hasK3sOwnData ? nil : host.k3s.token, recorded, inherited?.k3sToken,
-                handMade, host.store?.contents == nil ? host.k3s.token : nil, mayHaveData ? nil : host.freshToken,
+                host.store?.contents?.fittingK3sTokens.first,
+                mayHaveData ? nil : handMade,
+                host.hasK3sOwnData ? nil : host.k3s.token,
+                recorded,
+                inherited?.k3sToken,
+                handMade,
+                host.store?.contents == nil ? host.k3s.token : nil,
+                mayHaveData ? nil : host.freshToken,
             ]
         }
         return candidates.compactMap { $0 }.first { !$0.isEmpty } ?? ""

@@ -11,10 +11,17 @@ extension SetupPlanner {
         var steps: [Step] = [.checkClosed, .report(Line("store", store))]
 
         if runsK3s {
-            let isStopped = !restartsK3s && !host.running.contains(.k3s)
-            let state = restartsK3s ? "restarted" : isStopped ? "started" : "runs"
+            let state: String
+            if restartsK3s {
+                state = "restarted"
+            } else if host.running.contains(.k3s) {
+                state = "runs"
+            } else {
+                state = "started"
+                steps.append(.start(.k3s))
+            }
+
             let undo = isImport ? ". To undo: martletctl leave" : ""
-            steps += isStopped ? [.start(.k3s)] : []
             steps.append(.checkK3s(uid: goal.request.clusterUID ?? cluster?.uid))
             if isFromEtcd { steps.append(.releaseFinalizers) }
             steps.append(.report(Line("k3s", "\(state), and its writes arrive here\(undo)")))
@@ -57,17 +64,20 @@ extension SetupPlanner {
             "This member is alone now. For each other host: run `martletctl invite` here, and its command there. Until "
             + "then, keep k3s and martlet stopped there."
         let rejoin = "For each server that has left etcd: run `martletctl invite` here now, and its command there."
-        return recoveryAdvice + goal.adviceForOtherHosts
-            + (goal.takesEtcd && goal.member.address != nil ? [rejoin] : [])
-            + (goal.situation == .restored && goal.request.isGrowing ? [growth] : [])
+
+        var lines = recoveryAdvice + goal.adviceForOtherHosts
+        if goal.takesEtcd, goal.member.address != nil { lines.append(rejoin) }
+        if goal.situation == .restored, goal.request.isGrowing { lines.append(growth) }
+        return lines
     }
 
     private var recoveryAdvice: [String] {
         let path = HostFile.recovery.rawValue
         // A change of k3s' tokens or keys needs no new copy, because the backups contain them.
-        guard host.recoveryFile(.identity).map(goal.recovery.outdates) ?? true else {
-            return goal.request.isGrowing || host.files[.recovery] == nil
-                ? [] : ["Keep a copy of \(path) on another machine."]
+        let needsNewCopy = host.recoveryFile(.identity).map(goal.recovery.outdates) ?? true
+        guard needsNewCopy else {
+            if goal.request.isGrowing || host.files[.recovery] == nil { return [] }
+            return ["Keep a copy of \(path) on another machine."]
         }
 
         let content = goal.recovery.k3sToken.isEmpty ? "the backup key" : "the backup key and k3s' token"
@@ -108,7 +118,8 @@ extension SetupPlanner {
             plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners create them again")
         }
 
-        let replacesData = k3sDirectory == .moveAside || !goal.situation.keepsStore && host.store != nil
+        let replacesStore = !goal.situation.keepsStore && host.store != nil
+        let replacesData = k3sDirectory == .moveAside || replacesStore
         let closesPorts = host.record == nil && host.running.contains(.martlet)
         if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and continue?" : "Continue?" }
     }

@@ -157,7 +157,9 @@ struct SetupPlanner {
     /// The steps that can fail for reasons outside this host come first.
     private var probes: [Step] {
         var steps: [Step] = []
-        let (settings, isInherited) = (goal.member.effective, goal.situation.isInherited)
+        let settings = goal.member.effective
+        let isInherited = goal.situation.isInherited
+
         if goal.isNewLocation || isInherited, !settings.hasBucket {
             // A problem with future backups must not keep a restored cluster down.
             steps.append(.prepareDirectory(goal.location, mayFail: isInherited))
@@ -214,10 +216,11 @@ struct SetupPlanner {
     /// - Parameter enabling: The steps that make the store for the Leases start at boot.
     func startingServices(enabling: [Step]) -> [Step] {
         var steps: [Step] = []
+        let mayHaveVolatileMark = host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore
         if goal.keepsLeasesInMemory {
             steps += enabling
             if restartsK3s || !host.running.contains(.volatileStore) { steps.append(.startVolatileStore) }
-        } else if goal.takesEtcd || host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
+        } else if goal.takesEtcd || mayHaveVolatileMark {
             steps.append(.delete(key: HostKey.volatileMark))
         }
 
