@@ -36,7 +36,8 @@ package struct ClusterCheck {
         async let endpoints = EndpointCheck.findings(global)
         async let comparison = EndpointCheck.comparison(global)
         var verdict = try await examine()
-        let (unreached, split) = (try await endpoints, try await comparison)
+        let unreached = try await endpoints
+        let split = try await comparison
 
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
         // If this host's member is reported as unreachable, its endpoint needs no second finding.
@@ -58,8 +59,8 @@ package struct ClusterCheck {
         }
 
         var repairs: [Finding] = []
-        if let sight = await askConsoles(clients, &repairs) {
-            let verdict = await judge(sight)
+        if let fetched = await askConsoles(clients, &repairs) {
+            let verdict = await judge(fetched)
             for client in clients { await client.close() }
             return verdict
         }
@@ -74,13 +75,13 @@ package struct ClusterCheck {
         return verdict
     }
 
-    private func judge(_ sight: FetchedReport) async -> Verdict {
-        let cluster = OwnCertificate(global)?.left(outOf: sight.cluster) ?? sight.cluster
+    private func judge(_ fetched: FetchedReport) async -> Verdict {
+        let cluster = OwnCertificate(global)?.left(outOf: fetched.cluster) ?? fetched.cluster
         let addresses = await MemberURLCheck(cluster, global)
         let servers = await respondingServers(ofSilentMembersIn: cluster)
 
         func findings(_ usage: UsageReport?) -> [Finding] {
-            var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
+            var examination = Examination(cluster, usage: usage, isEtcd: fetched.isEtcd)
             examination.isSetUp = host?.record != nil
             examination.silentBesideK3s = servers
             examination.checkCluster()
@@ -91,11 +92,11 @@ package struct ClusterCheck {
 
         var verdict = Verdict(
             subject: "Cluster \(cluster.id): \(cluster.responding) of \(cluster.members.count) members answer.",
-            findings: findings(nil), notChecked: sight.notChecked)
+            findings: findings(nil), notChecked: fetched.notChecked)
 
         // Reading all keys is worth its cost only to explain a full store.
         if verdict.findings.contains(where: { $0.isOf(.quota) }) {
-            do { verdict.findings = findings(try await global.usage(through: sight.client)) } catch {
+            do { verdict.findings = findings(try await global.usage(through: fetched.client)) } catch {
                 verdict.notChecked.append("the contents of the store (\(error))")
             }
         }
@@ -104,7 +105,7 @@ package struct ClusterCheck {
         verdict.coverage.isWhole = !verdict.findings.contains { $0.isOf(.quorumLost) || $0.isOf(.noLeader) }
         verdict.coverage.silentNames = cluster.members.filter { !$0.responds }.map(\.title)
         if verdict.coverage.isWhole {
-            do { try await checkKubernetes(sight, &verdict) } catch {
+            do { try await checkKubernetes(fetched, &verdict) } catch {
                 let rules = [ObjectCheck.rule] + VolatileCheck.rules + HostChecks.rules
                 verdict.skip(rules, "whether an API server can decode its objects (\(error))")
             }
@@ -135,24 +136,24 @@ package struct ClusterCheck {
     }
 
     /// Applies the rules that need the store's keys.
-    private func checkKubernetes(_ sight: FetchedReport, _ verdict: inout Verdict) async throws {
+    private func checkKubernetes(_ fetched: FetchedReport, _ verdict: inout Verdict) async throws {
         // On a metrics URL the console refuses at once, while a read would wait for its timeout.
-        if sight.isFromConsole {
-            let _: KeyListing? = try await sight.client.consoleReport("keys?prefix=/registry/ranges/")
+        if fetched.isFromConsole {
+            let _: KeyListing? = try await fetched.client.consoleReport("keys?prefix=/registry/ranges/")
         }
 
-        let store = ObjectStore(client: sight.client, prefix: "/registry")
+        let store = ObjectStore(client: fetched.client, prefix: "/registry")
         let k3s = host?.k3s
         try await VolatileCheck(store: store, global: global, host: host, k3s: k3s).run(&verdict)
 
         let hasAPIServer = try await store.hasAPIServer()
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
-        if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
+        if servesKubernetes { verdict.add(HostChecks(cluster: fetched.cluster, host: host, k3s: k3s).findings) }
 
         if let host, host.record?.isStoreOnly == false, let found = try? HostInspector.files(root: host.root) {
             var servers = ServerCheck(host: found)
-            try await servers.read(through: sight.client)
+            try await servers.read(through: fetched.client)
             verdict.add(servers.findings)
         }
 
@@ -197,40 +198,43 @@ package struct ClusterCheck {
             throw .failure("no member responds on its advertised client URL: \(samples.first?.error ?? "")")
         }
 
-        var sight = FetchedReport(
+        var fetched = FetchedReport(
             cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
-        sight.cluster.id = status.header.clusterID.hex()
-        sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
+        fetched.cluster.id = status.header.clusterID.hex()
+        fetched.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
 
         let leases = try? await sampler.seed.leaseLeases().leases.count
-        if leases == nil { sight.notChecked.append("leases (no response)") }
+        if leases == nil { fetched.notChecked.append("leases (no response)") }
         let listed: [StoreFacts.Member] = (try? await sampler.seed.memberList(isLinearizable: false).facts) ?? []
 
         for sample in samples {
             let name = sample.member.name
             var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)
-            (member.peerURLs, member.clientURLs) = (sample.member.peerUrls, sample.member.clientUrls)
+            member.peerURLs = sample.member.peerUrls
+            member.clientURLs = sample.member.clientUrls
             if let role = listed.first(where: { $0.id == sample.member.id }) {
-                (member.isStoreOnly, member.isContainer) = (role.isStoreOnly, role.isContainer)
+                member.isStoreOnly = role.isStoreOnly
+                member.isContainer = role.isContainer
             }
-            (member.responds, member.report) = (sample.report != nil, sample.report)
+            member.responds = sample.report != nil
+            member.report = sample.report
 
             if sample.syncs != nil {
                 member.report?.store.leases = leases ?? 0
             } else if member.responds {
-                sight.notChecked.append("disk, watches, leases and compactions of \(name) (no /metrics)")
+                fetched.notChecked.append("disk, watches, leases and compactions of \(name) (no /metrics)")
             }
 
             if let time = sample.report?.time, time > 0 {
                 // An HTTP date is rounded down to a second.
                 member.compareClock(time, asked: asked - 1, responded: responded)
             } else if member.responds {
-                sight.notChecked.append("the clock of \(name)")
+                fetched.notChecked.append("the clock of \(name)")
             }
 
-            sight.cluster.members.append(member)
+            fetched.cluster.members.append(member)
         }
-        return sight
+        return fetched
     }
 
     package func unreachable(_ error: CommandError) -> Verdict {

@@ -80,8 +80,7 @@ package final class ClusterSampler {
         configuration.requestTimeout = min(responseTimeout, .nanoseconds(global.commandTimeout.nanoseconds))
         configuration.dialTimeout = min(configuration.dialTimeout, configuration.requestTimeout)
 
-        let (id, reasons) = (member.id, reasons)
-        configuration.onConnectionFailure = { _, error in
+        configuration.onConnectionFailure = { [id = member.id, reasons] _, error in
             reasons.withLockedValue { $0[id] = error.message }
         }
 
@@ -111,7 +110,9 @@ package final class ClusterSampler {
         guard let status = sample.status else { return sample }
 
         if let report: MemberReport = try? await client.consoleReport("member") {
-            (sample.report, sample.isMartlet, sample.time) = (report, true, NIODeadline.now().uptimeNanoseconds)
+            sample.report = report
+            sample.isMartlet = true
+            sample.time = NIODeadline.now().uptimeNanoseconds
             sample.syncs = LatencyHistogram(report.disk.syncCounts, firstBound: DiskReport.firstBoundSeconds)
             return sample
         }

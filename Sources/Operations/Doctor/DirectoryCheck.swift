@@ -86,11 +86,7 @@ package struct DirectoryCheck {
 
     private func examine(_ store: Store, _ progress: Progress) throws -> Verdict {
         let reader = try store.makeReader()
-        var (cursor, verified) = (Revision?.none, 0)
-        repeat {
-            cursor = try reader.scrub(after: cursor, maxRecords: 1000, verified: &verified)
-            progress("verifying", verified, store.numbers().versions, "records")
-        } while cursor != nil
+        let verified = try verifyRecords(of: store, with: reader, progress)
 
         progress("reading the log", nil, nil, "")
         let log: WALExamination
@@ -107,11 +103,14 @@ package struct DirectoryCheck {
 
         let identity = StateMachine.Identity(clusterID: log.metadata.clusterID, memberID: log.metadata.memberID)
         let machine = try StateMachine(store: store, lessor: Lessor(), identity: identity)
-        let (state, leases) = (machine.published.withLock { $0 }, machine.lessor.counters)
+        let state = machine.published.withLock { $0 }
+        let leases = machine.lessor.counters
+
         var verdict = Verdict(notChecked: ["quorum, clocks, certificates, flags and watches (the member is stopped)"])
         var report = MemberReport()
         report.store = StoreReport(store, quotaBytes: quotaBytes)
-        (report.store.leases, report.store.leasedKeys) = (leases.leases, leases.attachedKeys)
+        report.store.leases = leases.leases
+        report.store.leasedKeys = leases.attachedKeys
         report.alarms = state.alarms.filter { $0.kind != .diskFull }.map {
             AlarmReport(member: $0.member.description, kind: $0.kind == .corrupt ? "CORRUPT" : "NOSPACE")
         }
@@ -141,32 +140,7 @@ package struct DirectoryCheck {
                 command: hasOwnAuthority
                     ? "martletctl token create" : "martletctl member add NAME --learner --peer-urls URL")
         }
-        if try LostLog(in: logDirectory, files).isRecovering() {
-            examination.add(
-                .warning, .recovering, "The member has lost its log, and has not recovered yet.",
-                why: "It may lack acknowledged writes, and does not vote.",
-                remedy: "Start it and the other members:", command: "systemctl start martlet")
-        }
-        if try StartMarkers(in: logDirectory, files).has(.displaced) {
-            examination.add(
-                .critical, .displaced,
-                "The member has bootstrapped a new cluster, although an existing cluster still lists it.",
-                why: "Its disk was empty or not mounted. It refuses to start, and keeps the writes that "
-                    + "it has accepted.",
-                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
-        }
-        if try StartMarkers(in: logDirectory, files).has(.superseded) {
-            examination.add(
-                .critical, .superseded, "The member's cluster has been restored on another host.",
-                why: "It refuses to start alongside the restored cluster, and keeps its files.",
-                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
-        }
-        if try StartMarkers(in: logDirectory, files).has(.outgrown) {
-            examination.add(
-                .critical, .outgrown, "The member's files are an old disk image from before it had peers.",
-                why: "It refuses to start alongside the cluster that has grown from that data, and keeps its files.",
-                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
-        }
+        try checkStartMarkers(&examination)
         if let fault = store.opening.catalogFault {
             examination.add(
                 .warning, .unusableCatalog, "The store's catalog cannot be used: \(fault).",
@@ -183,6 +157,50 @@ package struct DirectoryCheck {
         return verdict
     }
 
+    /// Reads and verifies every record of the store, and returns their number.
+    private func verifyRecords(of store: Store, with reader: StoreReader, _ progress: Progress) throws -> Int {
+        var cursor: Revision?
+        var verified = 0
+        repeat {
+            cursor = try reader.scrub(after: cursor, maxRecords: 1000, verified: &verified)
+            progress("verifying", verified, store.numbers().versions, "records")
+        } while cursor != nil
+        return verified
+    }
+
+    /// Adds a finding for each marker in the log's directory that keeps the member from starting or from voting.
+    private func checkStartMarkers(_ examination: inout Examination) throws {
+        if try LostLog(in: logDirectory, files).isRecovering() {
+            examination.add(
+                .warning, .recovering, "The member has lost its log, and has not recovered yet.",
+                why: "It may lack acknowledged writes, and does not vote.",
+                remedy: "Start it and the other members:", command: "systemctl start martlet")
+        }
+
+        if try StartMarkers(in: logDirectory, files).has(.displaced) {
+            examination.add(
+                .critical, .displaced,
+                "The member has bootstrapped a new cluster, although an existing cluster still lists it.",
+                why: "Its disk was empty or not mounted. It refuses to start, and keeps the writes that "
+                    + "it has accepted.",
+                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
+        }
+
+        if try StartMarkers(in: logDirectory, files).has(.superseded) {
+            examination.add(
+                .critical, .superseded, "The member's cluster has been restored on another host.",
+                why: "It refuses to start alongside the restored cluster, and keeps its files.",
+                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
+        }
+
+        if try StartMarkers(in: logDirectory, files).has(.outgrown) {
+            examination.add(
+                .critical, .outgrown, "The member's files are an old disk image from before it had peers.",
+                why: "It refuses to start alongside the cluster that has grown from that data, and keeps its files.",
+                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
+        }
+    }
+
     /// Returns why an intact log does not match the store's applied index and term; nil if they match.
     private func mismatch(_ log: WALExamination, _ store: Store) -> String? {
         func number(_ key: Bytes) -> UInt64? { store.meta(key).flatMap(MetaKeys.parseBigEndian) }
@@ -192,9 +210,10 @@ package struct DirectoryCheck {
 
         // If the store is a newly installed snapshot, the server resets the log at startup.
         if number(MetaKeys.installed) == store.appliedIndex.rawValue { return nil }
-        guard log.lastIndex < store.appliedIndex || log.term ?? store.appliedTerm != store.appliedTerm else {
-            return nil
-        }
+
+        let endsTooEarly = log.lastIndex < store.appliedIndex
+        let hasOtherTerm = (log.term ?? store.appliedTerm) != store.appliedTerm
+        guard endsTooEarly || hasOtherTerm else { return nil }
         return "it lacks entry \(store.appliedIndex.rawValue), which the store has applied"
     }
 
@@ -210,7 +229,8 @@ package struct DirectoryCheck {
         let path = "\(logDirectory)/doctor-\(getpid())"
         let file = try files.open(path, .createExclusive)
         try files.remove(path)
-        let (block, clock) = ([UInt8](repeating: 1, count: 2048), SystemClock())
+        let block = [UInt8](repeating: 1, count: 2048)
+        let clock = SystemClock()
         try file.preallocate(block.count * Self.probeSyncsMax)
 
         var times: [Double] = []
@@ -223,7 +243,8 @@ package struct DirectoryCheck {
             times.append(Double(clock.now() - start) / 1e9)
         }
 
-        (disk.recentSyncs, disk.syncP99Seconds) = (times.count, times.sorted()[(times.count - 1) * 99 / 100])
+        disk.recentSyncs = times.count
+        disk.syncP99Seconds = times.sorted()[(times.count - 1) * 99 / 100]
     }
 
     private func damagedStore(_ detail: String) -> Verdict {

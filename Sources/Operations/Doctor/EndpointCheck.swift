@@ -35,7 +35,7 @@ enum EndpointCheck {
         let configuration = try global.clientConfiguration()
         guard configuration.endpoints.count > 1 else { return nil }
 
-        let questions = configuration.endpoints.map { endpoint in
+        let requests = configuration.endpoints.map { endpoint in
             var single = configuration
             single.endpoints = [endpoint]
             let client = EtcdClient(single, group: global.eventLoops)
@@ -47,8 +47,8 @@ enum EndpointCheck {
         }
 
         var views: [EndpointView] = []
-        for question in questions {
-            if let view = await question.value { views.append(view) }
+        for request in requests {
+            if let view = await request.value { views.append(view) }
         }
         return EndpointView.finding(views)
     }
@@ -75,7 +75,9 @@ enum EndpointCheck {
     private static func failure(
         of endpoint: Endpoint, _ configuration: EtcdClient.Configuration, on group: any EventLoopGroup
     ) async -> String? {
-        let (tls, timeout) = (configuration.tls, max(configuration.dialTimeout, configuration.requestTimeout))
+        let tls = configuration.tls
+        let timeout = max(configuration.dialTimeout, configuration.requestTimeout)
+
         do throws(ClientError) {
             await (try await Dialer(endpoint, tls: tls, timeout: timeout).connect(on: group)).close()
             return nil

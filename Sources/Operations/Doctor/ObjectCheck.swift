@@ -39,7 +39,8 @@ struct ObjectCheck {
 
     /// Scans the objects. Returns the key at which `bytesMax` stopped the scan, or nil if the scan is complete.
     private mutating func scan() async throws(ObjectStoreError) -> String? {
-        var (start, bytes) = ([UInt8]?.none, 0)
+        var start: [UInt8]?
+        var bytes = 0
         while true {
             let page = try await store.storage.page(store.root, from: start, limit: Self.pageObjects)
             for record in page.records {

@@ -89,7 +89,8 @@ struct ServerCheck {
 
     private var contradiction: Finding? {
         guard host.k3s.program != nil else { return nil }
-        let (handMade, inherited) = (host.k3s.handMadeShared, host.k3s.inheritedShared)
+        let handMade = host.k3s.handMadeShared
+        let inherited = host.k3s.inheritedShared
         let overridden = handMade.contradictions(with: inherited).filter { inherited.entries[$0] != nil }
         var problems = overridden.map { handMade.difference($0, from: inherited, "in martlet-shared.yaml") }
 

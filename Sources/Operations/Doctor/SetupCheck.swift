@@ -130,14 +130,14 @@ package struct SetupCheck {
                 command: "martletctl setup")
         default:
             // `leave` has moved the data of such a k3s aside, so a plain `setup` would refuse.
-            let way =
+            let advice =
                 hasRunK3s
                 ? "martletctl setup --afresh creates an empty cluster. To join one, \(joining)"
                 : "To join a cluster, run martletctl invite on a member. This sets one up:"
             return Finding(
                 .critical, .unreachable, problem,
                 why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
-                remedy: "\(elsewhere) \(way)", command: hasRunK3s ? "martletctl join CODE" : "martletctl setup")
+                remedy: "\(elsewhere) \(advice)", command: hasRunK3s ? "martletctl join CODE" : "martletctl setup")
         }
     }
 

@@ -27,20 +27,20 @@ package enum BackupDirectories {
         directory.problem = problemOfMount(at: path)
         guard directory.problem == nil else { return directory }
 
-        guard let about = status(of: nearest) else {
+        guard let attributes = status(of: nearest) else {
             directory.problem = "\(nearest): \(errorText(errno).lowercased()). Mount the backups' disk there"
             return directory
         }
 
-        directory.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
-        // The mounts are read only now, because the access above may have triggered an automount.
+        directory.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == attributes.st_dev
+        // Read the mounts after the access above, which may have triggered an automount.
         let mount = MountTable().mount(of: HostFiles.resolved(nearest))
         directory.isOnNetwork = mount?.isOnNetwork == true
         directory.isOfThisHost = mount?.isOfThisHost == true
         directory.mountPoint = mount?.point == "/" ? "" : mount?.point
 
         var disk = statvfs()
-        if about.st_mode & S_IFMT != S_IFDIR {
+        if attributes.st_mode & S_IFMT != S_IFDIR {
             directory.problem = "\(nearest) is not a directory"
         } else if statvfs(nearest, &disk) == 0, disk.f_flag & UInt(ST_RDONLY) != 0 {
             directory.problem = "\(nearest) is read-only: mount it with the option rw"
@@ -81,7 +81,11 @@ package enum BackupDirectories {
             change(path) { chmod(path, 0o777) }
         } else if isOwn, change(path, { chown(path, .max, groupID) }), status(of: path)?.st_gid == groupID {
             // The kernel silently drops the setgid bit for a caller outside the group, such as a squashed root.
-            change(path) { chmod(path, 0o2770) == 0 && (status(of: path)?.st_mode ?? 0) & S_ISGID != 0 ? 0 : -1 }
+            change(path) {
+                guard chmod(path, 0o2770) == 0 else { return -1 }
+                let hasSetGID = (status(of: path)?.st_mode ?? 0) & S_ISGID != 0
+                return hasSetGID ? 0 : -1
+            }
         }
 
         // If the share ignores the group, try opening the directory to all users.
@@ -127,10 +131,10 @@ package enum BackupDirectories {
     private static func openToAll(_ path: String) -> Bool {
         for name in names(in: path) where !name.hasSuffix(".age") {
             let file = "\(path)/\(name)"
-            guard let about = status(of: file), about.st_mode & S_IFMT == S_IFREG, about.st_mode & 0o077 != 0 else {
-                continue
-            }
-            guard change(plainFile: file, { fchmod($0, about.st_mode & 0o700) }) else { return false }
+            guard let attributes = status(of: file), attributes.st_mode & S_IFMT == S_IFREG,
+                attributes.st_mode & 0o077 != 0
+            else { continue }
+            guard change(plainFile: file, { fchmod($0, attributes.st_mode & 0o700) }) else { return false }
         }
         return change(path) { chmod(path, 0o777) }
     }
@@ -142,11 +146,17 @@ package enum BackupDirectories {
             let file = "\(path)/\(name)"
 
             guard let mode = SharedDirectory.mode(of: name, inDirectoryWith: directory.st_mode),
-                let about = status(of: file),
-                about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != directory.st_gid
+                let attributes = status(of: file)
             else { continue }
-            change(plainFile: file) {
-                mode & S_IROTH != 0 || fchown($0, .max, directory.st_gid) == 0 ? fchmod($0, mode) : -1
+
+            let needsGroup = mode & S_IROTH == 0
+            let lacksMode = attributes.st_mode & mode != mode
+            let lacksGroup = needsGroup && attributes.st_gid != directory.st_gid
+            guard lacksMode || lacksGroup else { continue }
+
+            change(plainFile: file) { descriptor in
+                if needsGroup, fchown(descriptor, .max, directory.st_gid) != 0 { return -1 }
+                return fchmod(descriptor, mode)
             }
         }
     }
@@ -157,7 +167,9 @@ package enum BackupDirectories {
         let script = #"cd "$1" && file=$(mktemp martlet-check.XXXXXX) && echo check >"$file" && rm "$file""#
         let asUser = ["setpriv", "--reuid", user, "--regid", user, "--init-groups"]
         let (status, output) = try Program.attempt(["timeout", "60"] + asUser + ["sh", "-c", script, "sh", path])
-        return status == 0 ? nil : output.isEmpty ? "it does not respond" : output
+
+        if status == 0 { return nil }
+        return output.isEmpty ? "it does not respond" : output
     }
 
     private static func isFull(_ path: String) -> Bool {
@@ -186,8 +198,8 @@ package enum BackupDirectories {
 
     /// True for a directory with files of the user's, whose access must stay as it is.
     private static func hasOtherUse(_ path: String) -> Bool {
-        guard let about = status(of: path), about.st_gid != groupID,
-            about.st_uid != getpwnam(HostFiles.serviceUser)?.pointee.pw_uid
+        guard let attributes = status(of: path), attributes.st_gid != groupID,
+            attributes.st_uid != getpwnam(HostFiles.serviceUser)?.pointee.pw_uid
         else { return false }
         return names(in: path).contains { !$0.hasPrefix("martlet-") && !vendorNames.contains(where: $0.hasPrefix) }
     }
@@ -198,10 +210,10 @@ package enum BackupDirectories {
     }
 
     private static func status(of path: String) -> stat? {
-        var about = stat()
-        if stat(path, &about) == 0 { return about }
+        var attributes = stat()
+        if stat(path, &attributes) == 0 { return attributes }
         guard errno == EACCES, let owner = SharedDirectory.owner(of: parentDirectory(of: path)) else { return nil }
-        return owner.act { stat(path, &about) } == 0 ? about : nil
+        return owner.act { stat(path, &attributes) } == 0 ? attributes : nil
     }
 
     /// Makes a system call as root. If that fails, repeats it as the file's owner, with the backups' group.

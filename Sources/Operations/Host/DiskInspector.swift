@@ -60,13 +60,13 @@ enum DiskInspector {
     }
 
     private static func device(of path: String) -> dev_t? {
-        var about = stat()
-        return stat(path, &about) == 0 ? about.st_dev : nil
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_dev : nil
     }
 
     private static func isOpenToAll(_ directory: String) -> Bool {
-        var about = stat()
-        guard stat(directory, &about) == 0, about.st_mode & S_IXOTH != 0 else { return false }
+        var status = stat()
+        guard stat(directory, &status) == 0, status.st_mode & S_IXOTH != 0 else { return false }
         return directory == "/" || isOpenToAll(parentDirectory(of: directory))
     }
 }

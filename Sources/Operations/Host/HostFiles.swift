@@ -76,8 +76,8 @@ package enum HostFiles {
     /// Turns the lines that set these names into comments. The file keeps its mode.
     package static func takeOver(_ names: [String], in path: String) throws {
         let path = resolved(path)
-        var about = stat()
-        guard let text = try read(path), stat(path, &about) == 0 else { return }
+        var status = stat()
+        guard let text = try read(path), stat(path, &status) == 0 else { return }
 
         let lines: [String] = text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             guard let name = Settings.name(inLine: line), names.contains(name) else { return String(line) }
@@ -85,7 +85,7 @@ package enum HostFiles {
         }
 
         try write(lines.joined(separator: "\n"), to: path, isSecret: true)
-        chown(path, about.st_uid, about.st_gid)
-        chmod(path, about.st_mode & 0o777)
+        chown(path, status.st_uid, status.st_gid)
+        chmod(path, status.st_mode & 0o777)
     }
 }

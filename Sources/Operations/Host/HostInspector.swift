@@ -60,26 +60,30 @@ package enum HostInspector {
             if readsStoppedStore { host.store?.cluster = StoreInspector.clusterInFiles(layout) }
         }
 
+        addDirectories(directories, to: &host)
+        host.hasSQLiteLibrary = dlopen("libsqlite3.so.0", RTLD_LAZY) != nil
+        host.hasCurlLibrary = dlopen("libcurl.so.4", RTLD_LAZY) != nil
+        host.freshKey = try Self.key(AgeIdentity(bytes: AgeIdentity.randomBytes()))
+        host.freshToken = AgeIdentity.randomBytes().hex()
+        return host
+    }
+
+    /// Inspects the backup directories that the command may choose.
+    private static func addDirectories(_ directories: [String?], to host: inout HostFacts) {
         // The host's present location is left alone, because it may hang.
         let present = host.record?.backupLocation
         for case let path? in directories + [host.settings[Settings.location]].filter({ $0 != present })
         where path.hasPrefix("/") {
             host.directories[path] = BackupDirectories.facts(path)
         }
+
         if let path = host.recoveryFile(.inheritance)?.settings[Settings.location], path.hasPrefix("/"),
-            path != present,
-            host.state.progress == .restored, host.directories[path] == nil
+            path != present, host.state.progress == .restored, host.directories[path] == nil
         {
             host.directories[path] = BackupDirectories.facts(path)
-            // Trouble with the next backups must not keep a restored cluster down.
+            // A problem with future backups must not keep a restored cluster down.
             host.directories[path]?.problem = nil
         }
-
-        host.hasSQLiteLibrary = dlopen("libsqlite3.so.0", RTLD_LAZY) != nil
-        host.hasCurlLibrary = dlopen("libcurl.so.4", RTLD_LAZY) != nil
-        host.freshKey = try Self.key(AgeIdentity(bytes: AgeIdentity.randomBytes()))
-        host.freshToken = AgeIdentity.randomBytes().hex()
-        return host
     }
 
     /// The facts that need neither systemd nor the member.

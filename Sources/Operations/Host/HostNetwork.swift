@@ -21,7 +21,8 @@ package enum HostNetwork {
     /// - Parameter interface: Nil for all interfaces that other hosts can reach.
     static func addresses(of interface: String?) -> [String] {
         let routes = ((try? HostFiles.read("/proc/net/route")) ?? "").split(separator: "\n")
-        let outer = routes.map { $0.split(separator: "\t") }.first { $0.count > 1 && $0[1] == "00000000" }?.first
+        let defaultRoute = routes.map { $0.split(separator: "\t") }.first { $0.count > 1 && $0[1] == "00000000" }
+        let defaultInterface = defaultRoute?.first
 
         var list: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&list) == 0, let first = list else { return [] }
@@ -30,9 +31,10 @@ package enum HostNetwork {
         var found: [(rank: Int, address: String)] = []
         for entry in sequence(first: first, next: { $0.pointee.ifa_next }) {
             let name = String(cString: entry.pointee.ifa_name)
-            guard let address = entry.pointee.ifa_addr,
-                interface.map({ $0 == name }) ?? (name[...] == outer || !innerPrefixes.contains(where: name.hasPrefix))
-            else { continue }
+            let isDefault = name[...] == defaultInterface
+            let isReachable = isDefault || !innerPrefixes.contains(where: name.hasPrefix)
+            let isWanted = interface.map { $0 == name } ?? isReachable
+            guard let address = entry.pointee.ifa_addr, isWanted else { continue }
 
             let isIPv4 = Int32(address.pointee.sa_family) == AF_INET
             let size = isIPv4 ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size
@@ -41,7 +43,9 @@ package enum HostNetwork {
                 getnameinfo(address, socklen_t(size), &bytes, socklen_t(bytes.count), nil, 0, NI_NUMERICHOST) == 0,
                 !text(bytes).hasPrefix("fe80:")
             else { continue }
-            found.append(((isIPv4 ? 0 : 2) + (name[...] == outer ? 0 : 1), text(bytes)))
+
+            let rank = (isIPv4 ? 0 : 2) + (isDefault ? 0 : 1)
+            found.append((rank, text(bytes)))
         }
 
         return found.sorted { $0.rank < $1.rank }.map(\.address)

@@ -29,7 +29,8 @@ package enum K3sInspector {
         let command = command(of: unit)
         if unit.hasUnit, !command.contains("agent") { k3s.program = command.first ?? "k3s" }
 
-        let (variables, flags) = (variableSettings(of: unit), flagSettings(command.dropFirst()))
+        let variables = variableSettings(of: unit)
+        let flags = flagSettings(command.dropFirst())
         // `config` is the only setting whose variable overrides its flag.
         let named = [variables.last { $0.name == "config" }, flags.first { $0.name == "config" }]
         k3s.settingsFile = named.compactMap { $0?.value }.first { !$0.isEmpty } ?? HostPath.k3sSettings
@@ -96,7 +97,14 @@ package enum K3sInspector {
 
             // A server takes no positional arguments, so a plain word after a flag is that flag's value.
             let hasNext = rest.first.map { !$0.hasPrefix("-") || name.hasSuffix("-arg") } ?? false
-            let value = parts.count == 2 ? String(parts[1]) : hasNext ? rest.removeFirst() : "true"
+            let value: String
+            if parts.count == 2 {
+                value = String(parts[1])
+            } else if hasNext {
+                value = rest.removeFirst()
+            } else {
+                value = "true"
+            }
 
             var setting = K3sFacts.Setting(origin: K3sFacts.unitOrigin, name: name, value: value)
             setting.source = .flag
@@ -174,8 +182,8 @@ package enum K3sInspector {
 
     /// Returns the UID of the cluster that k3s serves, or kubectl's error.
     package static func servedUID(of k3s: K3sFacts, seconds: Int = 20) throws -> Result<String, CommandError> {
-        let question = ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}"]
-        let (status, output) = try kubectl(question, of: k3s, seconds: seconds)
+        let arguments = ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}"]
+        let (status, output) = try kubectl(arguments, of: k3s, seconds: seconds)
         // kubectl may print warnings before the UID.
         let last = output.split(whereSeparator: \.isNewline).last ?? ""
         return status == 0 ? .success(String(last)) : .failure(.failure(output))

@@ -35,8 +35,8 @@ package struct MountTable {
 
         planned = fstab.split(whereSeparator: \.isNewline).compactMap { line in
             let fields = line.split(whereSeparator: \.isWhitespace)
-            return fields.count > 1 && !fields[0].hasPrefix("#") && fields[1].hasPrefix("/")
-                ? Self.path(fields[1]) : nil
+            guard fields.count > 1, !fields[0].hasPrefix("#"), fields[1].hasPrefix("/") else { return nil }
+            return Self.path(fields[1])
         }
     }
 

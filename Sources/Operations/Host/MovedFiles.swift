@@ -85,23 +85,24 @@ package struct MovedFiles {
 
         func treatment(of path: String) -> Treatment {
             let full = "\(server)/\(path)"
-            var about = stat()
-            guard lstat(full, &about) == 0 else { return .move }
+            var status = stat()
+            guard lstat(full, &status) == 0 else { return .move }
 
-            let isLink = about.st_mode & S_IFMT == S_IFLNK
+            let isLink = status.st_mode & S_IFMT == S_IFLNK
             let real = HostFiles.resolved(full)
             let isMount = !isLink && mounts.contains(real)
             if K3sServerFiles.directories.contains(path), isLink || isMount { return .enterDisk }
 
             // Another symlink or mount may lead to files that are not k3s', so nothing behind it is moved.
-            if isMount || kept.contains(path) || isLink && path == K3sServerFiles.snapshots { return .stay }
+            let isLinkToSnapshots = isLink && path == K3sServerFiles.snapshots
+            if isMount || kept.contains(path) || isLinkToSnapshots { return .stay }
             let hasKept = kept.contains { $0.hasPrefix(path + "/") }
             if isLink { return hasKept ? .stay : .move }
 
             let inner = (K3sServerFiles.directories + [K3sServerFiles.snapshots]).filter { $0.hasPrefix(path + "/") }
-            let hasFixture =
+            let hasUnmovable =
                 mounts.contains { $0.hasPrefix(real + "/") } || inner.contains { treatment(of: $0) != .move }
-            return hasKept || hasFixture ? .enter : .move
+            return hasKept || hasUnmovable ? .enter : .move
         }
     }
 

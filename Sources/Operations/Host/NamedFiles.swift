@@ -33,7 +33,9 @@ struct NamedFiles {
 
     /// - Parameter root: A prefix for every path; empty except in tests.
     init(of host: HostFacts, root: String = "") {
-        (k3s, server, self.root) = (host.k3s, host.layout.k3sServer, root)
+        k3s = host.k3s
+        server = host.layout.k3sServer
+        self.root = root
 
         let named = Self.paths(in: k3s.recordedSettings, from: server)
         for (role, path) in named where role == .policy { add(role, path) }
@@ -55,7 +57,8 @@ struct NamedFiles {
     /// Returns the entries of `db`, `cred` and `tls` to which a path leads. A setting may reach a directory through
     /// other symlinks than k3s does, and the file may be a symlink itself.
     private static func entries(of path: String, in server: String, root: String) -> [String] {
-        let (parent, name) = (parentDirectory(of: root + path), path.split(separator: "/").last ?? "")
+        let parent = parentDirectory(of: root + path)
+        let name = path.split(separator: "/").last ?? ""
         let spellings = [
             root + normalized(path).path, "\(HostFiles.resolved(parent))/\(name)", HostFiles.resolved(root + path),
         ]
@@ -78,8 +81,9 @@ struct NamedFiles {
 
     /// Nil unless the path leads to a regular file.
     static func sizeBytes(at path: String) -> Int? {
-        var about = stat()
-        return stat(path, &about) == 0 && about.st_mode & S_IFMT == S_IFREG ? Int(about.st_size) : nil
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
+        return Int(status.st_size)
     }
 
     private mutating func add(_ role: ServerRecord.File.Role, _ given: String) {

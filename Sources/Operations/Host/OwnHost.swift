@@ -131,7 +131,8 @@ extension ServerURL {
         guard case .tcp(_, let port) = address, case .tcp(_, let otherPort) = other.address else {
             return address == other.address
         }
-        return address == other.address || port == otherPort && isLoopback && other.isLoopback
+        if address == other.address { return true }
+        return port == otherPort && isLoopback && other.isLoopback
     }
 
     /// The URL at which a program on the same machine reaches this listener.

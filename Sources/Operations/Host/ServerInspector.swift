@@ -23,9 +23,9 @@ package enum ServerInspector {
         record.settings = host.k3s.recordedSettings
         record.elections = host.elections
 
-        var about = stat()
-        if let program = host.k3s.program, stat(root + program, &about) == 0 {
-            record.programStamp = "\(about.st_size) \(about.st_mtim.tv_sec)"
+        var status = stat()
+        if let program = host.k3s.program, stat(root + program, &status) == 0 {
+            record.programStamp = "\(status.st_size) \(status.st_mtim.tv_sec)"
             let known = earlier.flatMap {
                 $0.programStamp == record.programStamp && !$0.release.isEmpty ? $0.release : nil
             }
@@ -51,13 +51,13 @@ package enum ServerInspector {
     /// The user's own files in a directory of manifests, by their paths from there.
     static func manifests(in directory: String, below prefix: String = "") -> [String] {
         HostFiles.names(in: directory + "/" + prefix).flatMap { name -> [String] in
-            var about = stat()
+            var status = stat()
             let path = prefix + name
-            guard !packagedManifests.contains(path), !name.hasPrefix("."), stat("\(directory)/\(path)", &about) == 0
+            guard !packagedManifests.contains(path), !name.hasPrefix("."), stat("\(directory)/\(path)", &status) == 0
             else {
                 return []
             }
-            guard about.st_mode & S_IFMT == S_IFDIR else { return [path] }
+            guard status.st_mode & S_IFMT == S_IFDIR else { return [path] }
             // The depth is limited, because symlinks may form a cycle.
             return path.split(separator: "/").count < 8 ? manifests(in: directory, below: path + "/") : []
         }

@@ -30,9 +30,9 @@ package enum ServerRecords {
         let sealed = Array(value.dropFirst(tagBytes))
         for identity in secrets.compactMap({ AgeIdentity(text: $0.secret) }) {
             let tag = identity.tag(Array(key.utf8) + [0] + sealed, purpose: purpose)
-            guard zip(tag, value).reduce(0, { $0 | ($1.0 ^ $1.1) }) == 0, let text = identity.decrypt(sealed) else {
-                continue
-            }
+            // Compare all bytes, so that the time does not reveal where the tags differ.
+            let isAuthentic = zip(tag, value).reduce(0, { $0 | ($1.0 ^ $1.1) }) == 0
+            guard isAuthentic, let text = identity.decrypt(sealed) else { continue }
             return ServerRecord(text: String(decoding: text, as: UTF8.self))
         }
         return nil

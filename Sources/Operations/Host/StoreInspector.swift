@@ -28,7 +28,8 @@ package enum StoreInspector {
         store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreConnector.keyDirectory + $0) }
 
         // A member that was set up by hand may have only the TLS endpoint or only the socket.
-        for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
+        let ownEndpoints = store.isEnrolled ? [HostRecord().endpoint, HostPath.socket] : [HostPath.socket]
+        for endpoint in ownEndpoints where isRunning {
             if let served = try? await StoreConnector.withClient(
                 [endpoint], { try await ask($0, store, k3sTokens, keys) })
             {
@@ -232,7 +233,8 @@ extension StoreFacts.Member {
     }
 
     fileprivate mutating func take(_ role: ClusterMember.Role) {
-        (isStoreOnly, isContainer) = (role != .server, role == .storeOnlyContainer)
+        isStoreOnly = role != .server
+        isContainer = role == .storeOnlyContainer
     }
 
     package init(_ member: Etcdserverpb_Member) {

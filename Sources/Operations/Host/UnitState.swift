@@ -18,7 +18,8 @@ package struct UnitState {
     /// True if the unit is running, starting, or queued to start. Unless it is stopped, a queued unit may run at any
     /// moment.
     package var isRunning: Bool {
-        values["Job"] != nil || values["ActiveState"] != "inactive" && values["ActiveState"] != "failed"
+        if values["Job"] != nil { return true }
+        return values["ActiveState"] != "inactive" && values["ActiveState"] != "failed"
     }
     package var hasEnded: Bool {
         values["ActiveState"] == "failed" || values["SubState"]?.hasPrefix("auto-restart") == true

@@ -57,10 +57,10 @@ package struct HostCommand {
         var request = request
         do throws(PlanRefusal) { _ = try HostPlan.setup(request, on: host) } catch {
             if !isDryRun { try await StepRunner(on: host).run(error.checks[...]) }
-            guard let offer = error.offer, !isAgreed, !isDryRun, let isTaken = Self.ask(offer.question) else {
+            guard let offer = error.offer, !isAgreed, !isDryRun, let isAccepted = Self.ask(offer.question) else {
                 throw error
             }
-            guard isTaken else { throw CommandError.failure("nothing was changed: \(error)") }
+            guard isAccepted else { throw CommandError.failure("nothing was changed: \(error)") }
             request.startsAfresh = offer.startsAfresh
         }
 
@@ -127,7 +127,8 @@ package struct HostCommand {
 
         let backup = try BackupInspector.facts(request, on: host)
         for line in backup.summary + backup.outlook { line.print() }
-        guard !backup.hasK3sData || backup.k3sToken != nil, !backup.secrets.isMissing else {
+        let lacksToken = backup.hasK3sData && backup.k3sToken == nil
+        guard !lacksToken, !backup.secrets.isMissing else {
             throw CommandError.failure("the store can be restored, but k3s could not use it")
         }
 
@@ -189,7 +190,9 @@ package struct HostCommand {
     }
 
     private static func show(_ summary: [Line]) {
-        for line in summary.isEmpty ? [] : [Line("", "The plan:")] + summary { line.print() }
+        guard !summary.isEmpty else { return }
+        Line("", "The plan:").print()
+        for line in summary { line.print() }
     }
 
     /// Rolls the changes back, if that is still possible. Returns the lines that describe the host's resulting state.

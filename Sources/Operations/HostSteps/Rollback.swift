@@ -31,16 +31,16 @@ struct Rollback {
     /// Call this before a file is written or removed.
     mutating func keep(file given: String) throws {
         let path = HostFiles.resolved(given)
-        var about = stat()
-        guard let bytes = try HostFiles.bytes(path), stat(path, &about) == 0 else {
+        var status = stat()
+        guard let bytes = try HostFiles.bytes(path), stat(path, &status) == 0 else {
             return undos.append { try HostFiles.remove(path) }
         }
 
-        undos.append { [about] in
+        undos.append { [status] in
             guard try HostFiles.bytes(path) != bytes else { return }
             try HostFiles.write(bytes, to: path, isSecret: true)
-            chown(path, about.st_uid, about.st_gid)
-            chmod(path, about.st_mode & 0o777)
+            chown(path, status.st_uid, status.st_gid)
+            chmod(path, status.st_mode & 0o777)
         }
     }
 

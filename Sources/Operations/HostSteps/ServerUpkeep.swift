@@ -11,9 +11,9 @@ package enum ServerUpkeep {
         guard HostLock.share() else { return }
 
         let host = try HostInspector.files()
-        guard host.state.isSetUp, host.state.progress.isSettled, host.files[.k3sTLS] != nil,
-            host.k3s.token != nil, host.k3s.endpoints == [HostRecord().endpoint], try UnitState(.k3s).isRunning
-        else { return }
+        let isSetUp = host.state.isSetUp && host.state.progress.isSettled
+        let k3sUsesStore = host.files[.k3sTLS] != nil && host.k3s.endpoints == [HostRecord().endpoint]
+        guard isSetUp, k3sUsesStore, host.k3s.token != nil, try UnitState(.k3s).isRunning else { return }
 
         _ = try KineBlock.place(at: host.layout.sqlite)
         if host.k3s.bootstrapsEtcd { try EtcdBlock.place(on: host.layout) }

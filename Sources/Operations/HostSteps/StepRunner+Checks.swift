@@ -41,14 +41,14 @@ extension StepRunner {
         let isFrequent = (1...60).contains(interval)
 
         let key = "/martlet/trial-" + AgeIdentity.randomBytes().prefix(8).hex()
-        let (revision, leads) = try await StoreConnector.withClient { client in
+        let (revision, isLeader) = try await StoreConnector.withClient { client in
             let status = try await client.status()
             return (try await client.set(key, to: [], forSeconds: 3600), status.leader == status.header.memberID)
         }
 
         var reason = "no backup has appeared"
         var tried: [BackupMoment] = []
-        let hasPassed: Bool? = try await poll(forSeconds: leads ? Self.backupSeconds : 2 * interval + 5) {
+        let hasPassed: Bool? = try await poll(forSeconds: isLeader ? Self.backupSeconds : 2 * interval + 5) {
             do {
                 let histories = try inspector.archive().histories.sorted { $0.end.seconds > $1.end.seconds }
                 for history in histories
@@ -62,15 +62,28 @@ extension StepRunner {
 
         try await StoreConnector.withClient { try await $0.remove(key) }
         guard hasPassed == true else {
-            guard leads else {
+            guard isLeader else {
                 return Line("backups", "only the leader writes them, and its files are not in \(location) here").print()
             }
             throw CommandError.failure(
                 "\(reason). Everything else is set up. `martletctl doctor` says why backups fail")
         }
 
+        Self.reportBackups(settings, intervalSeconds: interval)
+    }
+
+    private static func reportBackups(_ settings: Settings, intervalSeconds interval: Int) {
+        let location = settings[Settings.location] ?? ""
         let isOnStoreDisk = !settings.hasBucket && BackupDirectories.facts(location).isOnStoreDisk
-        let disk = settings.hasBucket ? "in a bucket" : isOnStoreDisk ? "in \(location)" : "on another disk"
+        let disk: String
+        if settings.hasBucket {
+            disk = "in a bucket"
+        } else if isOnStoreDisk {
+            disk = "in \(location)"
+        } else {
+            disk = "on another disk"
+        }
+
         Line(
             "backups",
             "\(interval > 0 ? "every \(interval) s" : "snapshots"), encrypted, \(disk); a trial restore passed"

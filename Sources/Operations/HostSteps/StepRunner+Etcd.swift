@@ -56,7 +56,8 @@ extension StepRunner {
     }
 
     func exportEtcd(name: String, peerURL: String) throws {
-        let (files, store) = (SystemFileSystem(), HostPath.data + "/member/snap/db")
+        let files = SystemFileSystem()
+        let store = HostPath.data + "/member/snap/db"
         let saved = try SavedSnapshot(path: store, checksHash: false, logDirectory: layout.log)
         if let reason = saved.reasonForGap {
             throw CommandError.failure("\(store) may lack the last writes: \(reason)")
@@ -64,17 +65,18 @@ extension StepRunner {
 
         try Program.run(["mkdir", "-p", "-m", "0700", layout.k3sServer, layout.k3sServer + "/db", layout.etcd])
         // k3s runs its etcd as soon as that has a log. So the directory `member` is built elsewhere, and renamed last.
-        let (directory, part) = (layout.etcd, layout.etcd + "/martlet.part")
-        try Program.run(["rm", "-rf", "--one-file-system", part])
-        defer { _ = try? Program.run(["rm", "-rf", "--one-file-system", part]) }
+        let directory = layout.etcd
+        let staging = layout.etcd + "/martlet.part"
+        try Program.run(["rm", "-rf", "--one-file-system", staging])
+        defer { _ = try? Program.run(["rm", "-rf", "--one-file-system", staging]) }
 
-        var plan = try KineImport.plan(dataDirectory: part, name: name, peerURLs: peerURL)
+        var plan = try KineImport.plan(dataDirectory: staging, name: name, peerURLs: peerURL)
         // Clients have seen the higher revisions of the volatile store, and revisions must not decrease.
         let volatile = try saved.withStore(in: directory, KineExport.volatileRevision)
         plan.revisionBump = max(0, volatile - saved.image.currentRevision)
         plan.marksCompacted = plan.revisionBump > 0
         let result = try saved.restore(plan)
-        _ = try EtcdExport.run(directory: part, logDirectory: "")
+        _ = try EtcdExport.run(directory: staging, logDirectory: "")
 
         try HostFiles.write(name, to: directory + "/name", isSecret: true)
         try HostFiles.remove(directory + "/tombstone")
@@ -82,8 +84,8 @@ extension StepRunner {
         onFailure { [layout] in try EtcdBlock.place(on: layout) }
         try moveAsideOfK3s(["member"], in: "db/etcd", topic: "k3s")
 
-        try Program.run(["sync", "--file-system", part])
-        try files.rename(part + "/member", to: directory + "/member")
+        try Program.run(["sync", "--file-system", staging])
+        try files.rename(staging + "/member", to: directory + "/member")
         try files.syncDirectory(directory)
         Line("k3s", "\(directory) contains the store's data, at revision \(result.currentRevision).").print()
     }

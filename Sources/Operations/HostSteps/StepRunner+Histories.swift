@@ -35,7 +35,8 @@ extension StepRunner {
     private static func movedAsideStores() -> [String] {
         var found: [(time: Substring, directory: String)] = []
         for data in Set([HostPath.data, HostFiles.resolved(HostPath.data)]) {
-            let (parent, prefix): (String, String) = (parentDirectory(of: data), data + ".before.")
+            let parent = parentDirectory(of: data)
+            let prefix = data + ".before."
             for directory in HostFiles.names(in: parent).map({ "\(parent)/\($0)" }) where directory.hasPrefix(prefix) {
                 found.append((directory.dropFirst(prefix.count), directory))
             }

@@ -16,7 +16,8 @@ extension StepRunner {
 
         let serves: Bool? = try await poll(forSeconds: Self.searchSeconds) {
             let state = try UnitState(.martlet)
-            return state.isActive || state.hasEnded ? state.isActive : nil
+            if state.isActive { return true }
+            return state.hasEnded ? false : nil
         }
 
         guard let serves else { throw CommandError.failure("no majority answers yet.\n\(advice)") }

@@ -44,7 +44,9 @@ extension StepRunner {
         // The closure returns nil to keep waiting, and `.some(nil)` to give up.
         let response: String?? = try await poll(forSeconds: Self.k3sSeconds) {
             let state = try UnitState(.k3s)
-            if state.restartCount >= restartsBefore + Self.k3sRestartsMax || state.hasEnded && !state.isRunning {
+            let keepsRestarting = state.restartCount >= restartsBefore + Self.k3sRestartsMax
+            let hasFailed = state.hasEnded && !state.isRunning
+            if keepsRestarting || hasFailed {
                 problem = "it does not stay up"
                 return .some(nil)
             }

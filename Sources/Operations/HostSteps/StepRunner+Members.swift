@@ -35,8 +35,8 @@ extension StepRunner {
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
             // A directory on the system disk needs no mount on the new host, even if this host's store is on another
             // disk.
-            let found: DirectoryFacts = BackupDirectories.facts(directory)
-            invitation.hasBackupsElsewhere = !found.isOnStoreDisk && found.mountPoint != ""
+            let facts: DirectoryFacts = BackupDirectories.facts(directory)
+            invitation.hasBackupsElsewhere = !facts.isOnStoreDisk && facts.mountPoint != ""
         }
 
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
@@ -110,13 +110,13 @@ extension StepRunner {
     }
 
     func awaitVote() async throws {
-        var watch = LearnerMonitor(since: beginning)
+        var monitor = LearnerMonitor(since: beginning)
         let count: Int? = try await poll(forSeconds: Int(Int32.max)) {
             guard try UnitState(.martlet).isActive else {
                 throw CommandError.failure(
                     "it has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
             }
-            try watch.inspect()
+            try monitor.inspect()
 
             guard HostFiles.exists(StoreConnector.keyDirectory + "ca.key"),
                 HostFiles.exists(HostRecord().certificateFile),

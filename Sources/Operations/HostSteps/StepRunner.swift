@@ -236,11 +236,11 @@ final class StepRunner {
         releasePorts()
         try Units.start(unit)
 
-        var watch = LearnerMonitor(since: beginning)
+        var monitor = LearnerMonitor(since: beginning)
         let serves: Bool? = try await poll(forSeconds: seconds) {
             let state = try UnitState(unit)
             if state.isActive || state.hasEnded { return state.isActive }
-            if unit == .martlet { try watch.inspect() }
+            if unit == .martlet { try monitor.inspect() }
             return nil
         }
 

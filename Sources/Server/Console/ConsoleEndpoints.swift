@@ -74,7 +74,8 @@ package final class ConsoleEndpoints: HTTPResponder {
         let path = String(request.path.dropFirst(Self.root.count))
         do throws(ConsoleError) {
             try policy.checkHost(request)
-            guard request.method == (path == "/api/sign-in" ? "POST" : "GET") else {
+            let allowedMethod = path == "/api/sign-in" ? "POST" : "GET"
+            guard request.method == allowedMethod else {
                 throw ConsoleError(405, "Method Not Allowed")
             }
             guard path.hasPrefix("/api/") else { return reply.send(try file(path)) }
@@ -141,7 +142,9 @@ private struct Overview: Report {
         // The rules see only the data that the viewer may see, so their findings cannot leak anything else.
         var examination = Examination(cluster)
         examination.checkCluster()
-        (findings, user, isAdministrator) = (examination.findings, viewer.name, viewer.isAdministrator)
+        findings = examination.findings
+        user = viewer.name
+        isAdministrator = viewer.isAdministrator
     }
 
     mutating func list(_ field: inout ReportFields) {

@@ -94,7 +94,8 @@ struct History: Sendable {
 
         let recent = revision(secondsAgo: Double(Self.intervalSeconds))
         report.writesPerSecond = Double(counters.revision - recent.revision) / max(1, recent.seconds)
-        (report.watchers, report.slowWatchers) = (watches.watchers, watches.slowWatchers)
+        report.watchers = watches.watchers
+        report.slowWatchers = watches.slowWatchers
         report.pendingRevisions = watches.pendingRevisions
         report.writers = writers.largest
         if report.store.isSweeping { report.lateReaders = Array(watches.lateReaders.prefix(Self.lateReadersMax)) }
@@ -115,7 +116,11 @@ struct History: Sendable {
         ]
 
         for (old, new) in zip(samples, samples.dropFirst()) where now - new.seconds <= seconds {
-            let (span, before, after, latency) = (new.seconds - old.seconds, old.counters, new.counters, new.latency)
+            let span = new.seconds - old.seconds
+            let before = old.counters
+            let after = new.counters
+            let latency = new.latency
+
             let writes = Double(after.revision - before.revision) / span
             let reads = Double(after.reads - before.reads) / span
             let events = Double(new.eventsSent - old.eventsSent) / span

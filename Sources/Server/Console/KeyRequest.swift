@@ -82,15 +82,15 @@ final class KeyRequest {
         _ work: @escaping (ScannedStore) throws(StoreError) -> Value,
         then: @escaping (Value) throws(ConsoleError) -> Void
     ) {
-        let errand = BackgroundRead(work)
+        let background = BackgroundRead(work)
         let run: @Sendable (ScannedStore) -> Void = { store in
-            do throws(StoreError) { errand.result = .success(try errand.work(store)) } catch {
-                errand.result = .failure(error)
+            do throws(StoreError) { background.result = .success(try background.work(store)) } catch {
+                background.result = .failure(error)
             }
         }
 
         access.read(reply, run) { [self] in
-            switch errand.result {
+            switch background.result {
             case .success(let value): do throws(ConsoleError) { try then(value) } catch { reply.send(error) }
             case .failure(let error): reply.send(refusal(error))
             case nil: invariantFailed("a read has finished without a result")
@@ -160,8 +160,9 @@ struct KeyRequestSlots {
 
     /// Returns false if the request must be refused.
     mutating func take(for viewer: Viewer) -> Bool {
-        guard byUser[viewer.name, default: 0] < Self.perUserMax, viewer.isAdministrator || ordinary < Self.ordinaryMax
-        else { return false }
+        let isWithinUserLimit = byUser[viewer.name, default: 0] < Self.perUserMax
+        let isWithinTotalLimit = viewer.isAdministrator || ordinary < Self.ordinaryMax
+        guard isWithinUserLimit, isWithinTotalLimit else { return false }
 
         byUser[viewer.name, default: 0] += 1
         if !viewer.isAdministrator { ordinary += 1 }

@@ -56,10 +56,12 @@ package final class LoopActivity {
 
     /// Returns the index of the user's account on this connection. Beyond the limits, that is the shared account.
     private func account(of connection: ConnectionInfo, _ user: Bytes) -> Int {
-        var (index, users) = (connection.tag, 0)
+        var index = connection.tag
+        var users = 0
         while index != 0 {
             if state.accounts[index].user == user { return index }
-            (index, users) = (state.accounts[index].previous, users + 1)
+            index = state.accounts[index].previous
+            users += 1
         }
 
         guard state.accounts.count < Self.accountsMax, users < Self.usersPerConnectionMax else { return 0 }

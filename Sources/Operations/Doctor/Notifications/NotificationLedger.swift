@@ -97,8 +97,10 @@ struct NotificationLedger: Report, Equatable {
             if let worst = present.first {
                 entry.lastSeen = now
                 let isCritical = worst.severity == .critical
-                if entry.announced.isEmpty ? now - entry.firstSeen >= patience : isCritical && !entry.isCritical {
-                    entry.announced = Self.harmless(worst.problem)
+                let hasLasted = entry.announced.isEmpty && now - entry.firstSeen >= patience
+                let hasWorsened = !entry.announced.isEmpty && isCritical && !entry.isCritical
+                if hasLasted || hasWorsened {
+                    entry.announced = Self.sanitized(worst.problem)
                     entry.isCritical = isCritical
                     let lines = present.flatMap { [$0.headline] + $0.details } + ["Rule: \(entry.rule)"]
                     messages.append(Self.message(lines, from: host))
@@ -119,13 +121,13 @@ struct NotificationLedger: Report, Equatable {
     }
 
     private static func message(_ lines: [String], from host: String) -> String {
-        var text = "Martlet on \(host): " + lines.map(harmless).joined(separator: "\n")
+        var text = "Martlet on \(host): " + lines.map(sanitized).joined(separator: "\n")
         while text.utf8.count > messageBytesMax { text.removeLast() }
         return text
     }
 
     /// Escapes control characters, and removes the user and the password from each URL.
-    private static func harmless(_ line: String) -> String {
+    private static func sanitized(_ line: String) -> String {
         let words = TerminalText.line(line).split(separator: " ", omittingEmptySubsequences: false)
         return words.map { word -> String in
             guard let at = word.lastIndex(of: "@"),

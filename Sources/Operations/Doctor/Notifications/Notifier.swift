@@ -29,7 +29,8 @@ package struct Notifier {
         guard options.notifyAfter.nanoseconds >= 0 else { throw .badArguments("--notify-after must not be negative") }
 
         let namesURL = options.notify != nil || options.heartbeat != nil
-        let usesSettings = options.timer || options.testMessage && !namesURL
+        let testsOwnURLs = options.testMessage && !namesURL
+        let usesSettings = options.timer || testsOwnURLs
         func receiver(_ given: String?, _ setting: String, _ flag: String) throws(CommandError) -> Receiver? {
             guard let url = given ?? (usesSettings && !setting.isEmpty ? setting : nil) else { return nil }
             return try Receiver(url, flag: flag)
