@@ -12,6 +12,7 @@ struct BatchBuffer {
     mutating func begin(_ capacity: Int) {
         count = 0
         if storage.count >= capacity { return }
+
         storage.deallocate()
         let size = max(capacity, min(storage.count * 2, Self.keptBytesMax), 64 << 10)
         storage = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 4096)

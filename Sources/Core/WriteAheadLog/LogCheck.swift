@@ -13,7 +13,7 @@ package struct LogCheck {
     package enum Step: Equatable {
         case more
         case finished
-        /// The next step goes on with the segment after this one.
+        /// The segment is damaged. The next step continues with the segment after it.
         case damaged(segment: UInt64, WALError)
     }
 
@@ -39,13 +39,14 @@ package struct LogCheck {
     ///
     /// - Throws: an error that says nothing about the log, such as a lack of descriptors.
     package mutating func step(bytesMax: Int) throws(IOError) -> Step {
-        // The mark is read first, so that it names no later segment than the list.
+        // The mark is read first, so that the list contains the segment that the mark names.
         let mark = try SyncMark.read(in: directory, fileSystem)
         let segments = try fileSystem.list(directory).filter { $0.hasSuffix(".wal") }.compactMap { name in
             SegmentHeader.parse(fileName: name).map { (sequence: $0.sequence, path: "\(directory)/\(name)") }
         }.filter { $0.sequence >= sequence }
         guard let segment = segments.first else { return .finished }
         if segment.sequence != sequence { (sequence, offset) = (segment.sequence, 0) }
+
         var fault: WALError?
         do throws(IOError) {
             let file = try open(segment.path)
@@ -60,6 +61,7 @@ package struct LogCheck {
             guard error.isDamage else { throw error }
             fault = WALError(unreadable: error)
         }
+
         (sequence, offset) = (sequence + 1, 0)
         if let fault, try fileSystem.exists(segment.path) { return .damaged(segment: segment.sequence, fault) }
         return segments.count > 1 ? .more : .finished
@@ -67,7 +69,7 @@ package struct LogCheck {
 
     private struct SegmentEnd { var fault: String? }
 
-    /// Returns nil if the segment has more records to verify.
+    /// Verifies the next records of a segment. Returns nil if the segment has more records to verify.
     private mutating func verify(
         _ file: any File, syncedEnd: Int?, successor: String?, bytesMax: Int
     ) throws(IOError) -> SegmentEnd? {
@@ -75,8 +77,10 @@ package struct LogCheck {
             return SegmentEnd(fault: "the segment's header has changed")
         }
         if offset == 0 { (offset, chain) = (SegmentHeader.bytes, checksum) }
+
         // Without the mark, the end of the newest segment cannot be told from an append that is under way.
         guard syncedEnd != nil || successor != nil else { return SegmentEnd() }
+
         let size = min(try file.size(), syncedEnd ?? .max)
         let reader = SegmentReader(file, size: size, salt: header.salt)
         let start = offset
@@ -85,9 +89,11 @@ package struct LogCheck {
             offset += record.extent
             if offset - start >= bytesMax { return nil }
         }
+
         let changed = SegmentEnd(fault: "a record has changed since it was synced")
         guard let successor else { return offset < syncedEnd ?? 0 ? changed : SegmentEnd() }
-        // A damaged header is reported with its own segment.
+
+        // If the successor's header is damaged, the check of that segment reports it.
         let next = try? SegmentHeader.read(try open(successor))
         return next?.header.previous ?? chain == chain ? SegmentEnd() : changed
     }

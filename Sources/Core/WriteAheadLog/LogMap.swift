@@ -31,8 +31,11 @@ struct LogMap {
     mutating func append(_ index: LogIndex, _ term: Term, sequence: UInt64, offset: Int, stride: Int) {
         let replaces = index <= last
         if replaces { truncate(from: index) }
+
         last = index
         if terms.last?.term != term { terms.append(EntryID(term: term, index: index)) }
+
+        // The entry needs no sample of its own if a short read from the previous sample reaches it.
         if let sample = samples.last, !replaces, sample.sequence == sequence, offset - sample.offset < stride { return }
         samples.append(Sample(index: index, sequence: sequence, offset: offset))
     }
@@ -42,9 +45,11 @@ struct LogMap {
     mutating func drop(through sequence: UInt64) {
         let count = samples.partitionPoint { $0.sequence > sequence }
         if count == 0 { return }
+
         let newBase = count < samples.count ? LogIndex(samples[count].index.rawValue - 1) : last
         baseTerm = term(at: newBase)
         base = newBase
+
         samples.removeFirst(count)
         terms.removeFirst(max(0, terms.partitionPoint { $0.index > base } - 1))
         if samples.isEmpty { terms = [] }

@@ -4,12 +4,12 @@ package import MartletPrimitives
 /// Reads every intact record of a damaged log, and changes no file. A record is intact if it has the checksums of its
 /// segment, whatever has happened to the records before it.
 package struct LogSalvage {
-    /// Nil if the header of every segment is damaged.
+    /// The cluster and the member of the log; nil if the header of every segment is damaged.
     package private(set) var metadata: WALMetadata?
     private var commit = LogIndex.zero
     /// The last entry that the log is known to have had, intact or not.
     package private(set) var lastIndex = LogIndex.zero
-    /// True if the sync mark has said how far the log went.
+    /// True if the log has a sync mark, which records the last synced entry.
     package private(set) var knowsEnd = false
 
     /// - Parameters:
@@ -24,9 +24,12 @@ package struct LogSalvage {
         guard try WriteAheadLog.exists(in: directory, fileSystem) else {
             throw WALError(.notFound, "the directory contains no log", file: directory)
         }
+
+        // A log in an unknown format must not be mistaken for a damaged one.
         do throws(WALError) { _ = try WriteAheadLog.origin(in: directory, fileSystem) } catch {
             if error.code == .wrongVersion { throw error }
         }
+
         do throws(IOError) { try read(directory, fileSystem, open, visit) } catch {
             throw WALError(.failed, "the log cannot be read", file: directory, cause: error)
         }
@@ -39,21 +42,25 @@ package struct LogSalvage {
         var segments: [(sequence: UInt64, firstIndex: UInt64, file: any File)] = []
         let mark = try SyncMark.read(in: directory, fileSystem)
         var logSalt = mark?.logSalt
+
         for name in try fileSystem.list(directory) where name.hasSuffix(".wal") {
             guard let parts = SegmentHeader.parse(fileName: name) else { continue }
             let file = try open("\(directory)/\(name)")
             segments.append((parts.sequence, parts.firstIndex, file))
+
             guard let header = try SegmentHeader.read(file)?.header else { continue }
             metadata = header.metadata
             logSalt = header.logSalt
             commit = max(commit, header.hardState.commit)
         }
+
         guard let logSalt else { return }
         for (sequence, firstIndex, file) in segments {
             lastIndex = LogIndex(max(firstIndex, 1) - 1)
             let salt = SegmentHeader.salt(sequence: sequence, logSalt: logSalt)
             try read(SegmentReader(file, size: try file.size(), salt: salt, windowBytes: 1 << 20), visit)
         }
+
         lastIndex = max(lastIndex, commit)
         guard let mark, mark.logSalt == logSalt else { return }
         lastIndex = max(lastIndex, mark.last)
@@ -69,11 +76,13 @@ package struct LogSalvage {
                 lastIndex = entry.index
                 visit(entry, false)
             }
+
             guard case .valid(let header, let body) = record else {
                 offset += 8
                 if try search.record(from: &offset) == nil { return }
                 continue
             }
+
             offset += header.extent
             switch RecordType(rawValue: header.type) {
             case .entry:

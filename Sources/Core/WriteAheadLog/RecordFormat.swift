@@ -37,6 +37,7 @@ struct RecordHeader {
         guard RecordType(rawValue: bytes[12]) != nil, bytes.number(at: 14, UInt16.self) == 0 else { return nil }
         let check = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[4..<20]), continuing: salt)
         guard bytes.number(at: 20, UInt32.self) == check else { return nil }
+
         checksum = bytes.number(at: 0)
         previous = bytes.number(at: 4)
         length = bytes.number(at: 8)
@@ -61,8 +62,10 @@ struct RecordHeader {
         record[13] = kind
         record.store(UInt16(0), at: 14)
         record.store(UInt32(synced), at: 16)
+
         let check = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: record[4..<20]), continuing: salt)
         record.store(check, at: 20)
+
         let checksum = checksum(record: UnsafeRawBufferPointer(record), salt: salt)
         record.store(checksum, at: 0)
         return checksum
@@ -99,12 +102,14 @@ struct SegmentHeader: Equatable {
         sector.store(Self.magic, at: 0)
         sector.store(Self.version, at: 8)
         sector.store(UInt32((isRecycled ? 1 : 0) | (knowsBaseTerm ? 2 : 0)), at: 12)
+
         let numbers: [UInt64] = [
             sequence, metadata.clusterID, metadata.memberID.rawValue, logSalt, base.index.rawValue, base.term.rawValue,
             hardState.term.rawValue, hardState.vote.rawValue, hardState.commit.rawValue, UInt64(previous),
             UInt64(size),
         ]
         for (i, number) in numbers.enumerated() { sector.store(number, at: 16 + 8 * i) }
+
         let checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: sector[..<508]))
         sector.store(checksum, at: 508)
         return checksum
@@ -116,6 +121,7 @@ struct SegmentHeader: Equatable {
         guard sector.count == bytes, sector.number(at: 0, UInt64.self) == magic else {
             throw WALError(.wrongMagic, "not a segment of a write-ahead log", offset: 0)
         }
+
         let version = sector.number(at: 8, UInt32.self)
         let checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: sector[..<508]))
         guard version == Self.version || hasFlippedVersion(sector) else {
@@ -125,6 +131,7 @@ struct SegmentHeader: Equatable {
         guard sector.number(at: 508, UInt32.self) == checksum else {
             throw WALError(.corrupt, "segment header has a wrong checksum", offset: 0)
         }
+
         func number(_ i: Int) -> UInt64 { sector.number(at: 16 + 8 * i) }
         let flags = sector.number(at: 12, UInt32.self)
         let header = SegmentHeader(
@@ -136,7 +143,8 @@ struct SegmentHeader: Equatable {
         return (header, checksum)
     }
 
-    /// True if the header's checksum is that of this format's version, so that another version number is damage.
+    /// Returns whether the header's checksum would be correct with this format's version number. If so, a different
+    /// number in the header is damage, and not a newer format.
     private static func hasFlippedVersion(_ sector: UnsafeRawBufferPointer) -> Bool {
         var copy = Array(sector[..<508])
         copy.withUnsafeMutableBytes { $0.store(version, at: 8) }

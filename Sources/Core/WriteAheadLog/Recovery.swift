@@ -36,7 +36,9 @@ struct Recovery {
         guard try WriteAheadLog.exists(in: directory, fileSystem) else {
             throw refuse(.notFound, "the directory contains no log", directory)
         }
+
         mark = try io { () throws(IOError) in try SyncMark.read(in: directory, fileSystem) }
+
         for name in try segmentNames() {
             let (segment, checksum) = try openSegment(name, expecting: expecting)
             if let last = segments.last {
@@ -46,33 +48,40 @@ struct Recovery {
                 hardState = segment.header.hardState
                 isBaseMovable = segment.header.sequence > 1
             }
+
             segments.append(segment)
             chain = checksum
             try readRecords(of: segment)
             try checkLength(of: segment)
         }
+
         let last = segments[segments.count - 1]
         try checkMark(last)
+
         let reader = SegmentReader(last.file, size: last.size, salt: last.salt)
         var tail = TailExamination(reader, at: offset, isRecycled: last.header.isRecycled)
         let damage = try io { () throws(IOError) in try tail.examine() }
         if let damage { throw refuse(.corrupt, damage, last.path, offset) }
+
         try checkResult(last)
         return WALExamination(
             metadata: last.header.metadata, lastIndex: map.last, term: map.term(at: after),
             hardState: hardState, entries: entries, tornBytes: tail.tornBytes)
     }
 
+    /// Checks all segments, repairs a torn tail, and returns the open log.
     mutating func run(
         expecting: WALMetadata?
     ) throws(WALError) -> (log: WriteAheadLog, recovered: WALRecovered) {
         let tornBytes = try examine(expecting: expecting).tornBytes
         let last = segments[segments.count - 1]
         try repair(last, tornBytes: tornBytes, SegmentReader(last.file, size: last.size, salt: last.salt))
+
         let log = WriteAheadLog(
             fileSystem, directory, options, last.header, segments: segments, map: map, hardState: hardState,
             offset: offset, chain: chain)
         log.markSynced()
+
         let recovered = WALRecovered(
             metadata: last.header.metadata, hardState: hardState, entries: entries, firstIndex: log.firstIndex,
             lastIndex: log.lastIndex, tornBytes: tornBytes,
@@ -104,9 +113,11 @@ struct Recovery {
         let file = try io { () throws(IOError) in try fileSystem.open(path, .readWrite) }
         let size = try io { () throws(IOError) in try file.size() }
         guard size >= SegmentHeader.bytes else { throw refuse(.corrupt, "segment is too short", path, 0) }
+
         let sector = try io { () throws(IOError) in
             try Bytes(count: SegmentHeader.bytes) { buffer throws(IOError) in _ = try file.read(into: buffer, at: 0) }
         }
+
         let header: SegmentHeader
         let checksum: UInt32
         do throws(WALError) {
@@ -115,6 +126,7 @@ struct Recovery {
         } catch {
             throw refuse(error.code, error.message, path, error.offset)
         }
+
         if let expected = expecting ?? segments.last?.header.metadata, header.metadata != expected {
             let (found, wanted) = (header.metadata, expected)
             throw refuse(
@@ -125,6 +137,7 @@ struct Recovery {
         guard header.fileName == name else {
             throw refuse(.corrupt, "the file was renamed: its segment header belongs to \(header.fileName)", path, 0)
         }
+
         return (Segment(header: header, path: path, file: file, size: size), checksum)
     }
 
@@ -136,7 +149,9 @@ struct Recovery {
                 .corrupt, "a record is damaged or missing: the next segment, \(header.fileName), follows other records",
                 last.path, offset)
         }
-        // Records with equal bodies, such as marks, have equal checksums. So the chain alone can miss what lay between two.
+
+        // Records with equal bodies, such as marks, have equal checksums. So the chain alone can miss the loss of the
+        // records between two of them.
         let hasTerm = !header.knowsBaseTerm || map.term(at: map.last) ?? header.base.term == header.base.term
         guard header.base.index == map.last, hasTerm, header.hardState == hardState else {
             throw refuse(.corrupt, "the segment does not continue the previous one", next.path, 0)
@@ -150,14 +165,17 @@ struct Recovery {
         let reader = SegmentReader(segment.file, size: segment.size, salt: segment.salt, windowBytes: 1 << 20)
         offset = SegmentHeader.bytes
         syncedOffset = offset
+
         while true {
             let record = try io { () throws(IOError) in try reader.record(at: offset) }
             guard case .valid(let header, let body) = record, header.previous == chain else { return }
             guard Int(header.synced) <= offset else {
                 throw refuse(.corrupt, "a record names a synced offset after itself", segment.path, offset)
             }
+
             try checkMark(in: segment)
             try apply(header, body, in: segment)
+
             syncedOffset = max(syncedOffset, Int(header.synced))
             chain = header.checksum
             offset += header.extent
@@ -193,6 +211,7 @@ struct Recovery {
         return true
     }
 
+    /// Adds an entry record to the map and to the recovered entries. Returns false if the record is malformed.
     private mutating func applyEntry(
         _ header: RecordHeader, _ body: UnsafeRawBufferPointer, in segment: Segment
     ) throws(WALError) -> Bool {
@@ -202,6 +221,7 @@ struct Recovery {
             // The entry replaces one of a deleted segment, and with it all entries read so far.
             map = LogMap(base: EntryID(term: .zero, index: LogIndex(index.rawValue - 1)), knowsTerm: false)
         }
+
         guard index > map.base, index <= map.last.advanced(by: 1) else {
             throw refuse(
                 .corrupt, "entry \(index.rawValue) follows entry \(map.last.rawValue)", segment.path, offset)
@@ -211,6 +231,7 @@ struct Recovery {
                 .wrongVersion, "entry \(index.rawValue) has kind \(header.kind), which this build does not know",
                 segment.path, offset)
         }
+
         if index > after {
             guard let entry = Entry(header, body) else { return false }
             if let first = entries.first, index.rawValue < first.index.rawValue + UInt64(entries.count) {
@@ -221,6 +242,7 @@ struct Recovery {
             // The entry replaces an earlier one, and so removes all entries after that one.
             entries = []
         }
+
         map.append(
             index, Term(body.number(at: 8)), sequence: segment.header.sequence, offset: offset,
             stride: options.indexStrideBytes)
@@ -270,6 +292,7 @@ struct Recovery {
             ? "entry \(first) is lost" : "entries \(first) to \(mark.last.rawValue) are lost"
     }
 
+    /// Checks that the log contains the last committed entry, and that it begins no later than the store needs.
     private func checkResult(_ last: Segment) throws(WALError) {
         guard hardState.commit <= map.last else {
             throw refuse(
@@ -297,23 +320,26 @@ struct Recovery {
                 try last.file.write(bytes, at: start)
                 start += count
             }
+
             if tornBytes >= RecordHeader.bytes {
                 // Zero the last byte of the torn header first. If the repair is interrupted later, the next recovery
                 // must not take the header for one that was written whole and damaged afterwards.
                 try last.file.writeZeros(1, at: offset + RecordHeader.bytes - 1)
             }
             try last.file.writeZeros(tornBytes, at: offset)
+
             do throws(IOError) { try last.file.syncData() } catch {
                 markTorn(last, bytes: tornBytes)
                 throw error
             }
+
             // An earlier process may have died before it synced the directory.
             try fileSystem.syncDirectory(directory)
         }
     }
 
-    /// Writes a nonzero byte behind the torn tail, if the disk allows it. After a failed sync, only the page cache may
-    /// have the zeros. The byte makes the next recovery write them again.
+    /// Writes a nonzero byte after the torn tail, if the disk allows it. After a failed sync, the zeros may be only in
+    /// the page cache. The byte makes the next recovery write them again.
     private func markTorn(_ last: Segment, bytes: Int) {
         // A header's last byte is never at a multiple of 8, so this byte cannot make a torn header look complete.
         let end = (offset + bytes + 7) & ~7

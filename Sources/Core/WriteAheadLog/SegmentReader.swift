@@ -36,8 +36,10 @@ final class SegmentReader {
         guard let head = try bytes(at: offset, count: RecordHeader.bytes),
             let header = RecordHeader(head, salt: salt)
         else { return .none }
+
         guard let record = try bytes(at: offset, count: header.extent) else { return .brokenBody(header) }
         guard RecordHeader.checksum(record: record, salt: salt) == header.checksum else { return .brokenBody(header) }
+
         let body = record[RecordHeader.bytes..<RecordHeader.bytes + Int(header.length)]
         return .valid(header, UnsafeRawBufferPointer(rebasing: body))
     }
@@ -52,6 +54,7 @@ final class SegmentReader {
             try fill(at: offset, count: count)
             if windowCount < count { return nil }
         }
+
         let start = offset - windowStart
         return UnsafeRawBufferPointer(rebasing: buffer[start..<start + count])
     }
@@ -62,6 +65,8 @@ final class SegmentReader {
             buffer.deallocate()
             buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: wanted, alignment: 16)
         }
+
+        // The window stays empty if the read throws.
         windowCount = 0
         windowStart = offset
         windowCount = try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<wanted]), at: offset)

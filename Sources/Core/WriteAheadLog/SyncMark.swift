@@ -34,12 +34,14 @@ struct SyncMark: Equatable {
     static func read(in directory: String, _ fileSystem: any FileSystem) throws(IOError) -> SyncMark? {
         let path = "\(directory)/\(fileName)"
         guard try fileSystem.exists(path) else { return nil }
+
         let file = try fileSystem.open(path, .readOnly)
         var content = Bytes()
         do throws(IOError) { content = try file.read(count: bytes, at: 0) } catch {
             guard error.isDamage else { throw error }
         }
         try file.close()
+
         guard content.count == bytes else { return nil }
         return content.withUnsafeBytes { SyncMark(decoding: $0) }
     }
@@ -56,6 +58,7 @@ struct SyncMark: Equatable {
         let checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: content[..<60]))
         guard content.number(at: 0, UInt64.self) == Self.magic, content.number(at: 60, UInt32.self) == checksum
         else { return nil }
+
         self.init(
             logSalt: content.number(at: 8), sequence: content.number(at: 16),
             offset: Int(content.number(at: 24, UInt32.self)), chain: content.number(at: 40),
@@ -85,6 +88,7 @@ extension WriteAheadLog {
         let mark = SyncMark(
             logSalt: logSalt, sequence: segments[segments.count - 1].header.sequence, offset: offset, chain: chain,
             last: map.last)
+
         do throws(IOError) {
             if markFile == nil { markFile = try fileSystem.open(path(SyncMark.fileName), .create) }
             guard let markFile else { return }

@@ -38,6 +38,7 @@ struct TailExamination {
                 return "a record's header was written whole and has changed since"
             }
         }
+
         var place = start + 8
         while place + RecordHeader.bytes <= reader.size {
             guard let found = try record(from: &place) else { break }
@@ -48,6 +49,7 @@ struct TailExamination {
             }
             place += 8
         }
+
         if !isRecycled { end = max(end, try lastNonzero()) }
         return nil
     }
@@ -57,6 +59,7 @@ struct TailExamination {
     private func isWhole(bytes count: Int) throws(IOError) -> Bool {
         guard !isRecycled, let bytes = try reader.bytes(at: start, count: count) else { return false }
         if bytes[count - 1] == 0 { return false }
+
         var place = 0
         while place < count {
             let stop = min(count, ((start + place) / 512 + 1) * 512 - start)
@@ -73,6 +76,7 @@ struct TailExamination {
         while place < writtenEnd, place + RecordHeader.bytes <= reader.size {
             let count = min(step, reader.size - place)
             guard let bytes = try reader.bytes(at: place, count: count) else { return nil }
+
             var candidate: Int?
             var i = 0
             while i + RecordHeader.bytes <= count, candidate == nil {
@@ -83,10 +87,12 @@ struct TailExamination {
                 }
                 i += 8
             }
+
             guard let candidate else {
                 place += (count - RecordHeader.bytes) / 8 * 8 + 8
                 continue
             }
+
             place += candidate
             switch try reader.record(at: place) {
             case .valid(let header, _): return (header, true)
@@ -104,6 +110,7 @@ struct TailExamination {
         while place < writtenEnd {
             let count = min(64 << 10, reader.size - place)
             guard let bytes = try reader.bytes(at: place, count: count) else { break }
+
             var last = count
             while last >= 8, bytes.number(at: last - 8, UInt64.self) == 0 { last -= 8 }
             while last > 0, bytes[last - 1] == 0 { last -= 1 }

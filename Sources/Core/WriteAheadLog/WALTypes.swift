@@ -131,7 +131,7 @@ package struct WALError: Error, Hashable, Sendable, CustomStringConvertible {
         self.cause = cause
     }
 
-    /// The damage that a failed read stands for (`IOError.isDamage`).
+    /// Reports a failed read as damage to the log. See `IOError.isDamage`.
     init(unreadable error: IOError) {
         self.init(.corrupt, "the disk cannot read a segment", file: error.path, cause: error)
     }

@@ -30,27 +30,34 @@ extension WriteAheadLog {
         if try exists(in: directory, fileSystem) {
             throw WALError(.alreadyExists, "the directory already contains a log", file: directory)
         }
+
         var header = SegmentHeader(
             sequence: 1, metadata: metadata, logSalt: salt, previous: 0, isRecycled: false, base: start,
             knowsBaseTerm: true, hardState: hardState, size: 0)
         let spare = "\(directory)/\(Spare.fileName)"
         let path = "\(directory)/\(header.fileName)"
         let sizing = SegmentSizing(options)
+
         do throws(IOError) {
             try fileSystem.createDirectory(directory)
             try fileSystem.syncDirectory(parentDirectory(of: directory))
+
             // An interrupted `create` may have left a file.
             if try fileSystem.exists(spare) { try fileSystem.remove(spare) }
+
             // If the free space is unknown, try the usual size.
             let free = (try? fileSystem.freeBytes(directory)).map { Int(clamping: $0) } ?? .max
             let size = sizing.segment(free: free)
             header.size = size
+
             let file = try fileSystem.open(spare, .createExclusive)
             try file.preallocate(size)
             let checksum = try write(header, to: file)
+
             try fileSystem.rename(spare, to: path)
             try fileSystem.syncDirectory(directory)
             file.path = path
+
             let log = WriteAheadLog(
                 fileSystem, directory, options, header,
                 segments: [Segment(header: header, path: path, file: file, size: size)],
@@ -83,7 +90,7 @@ extension WriteAheadLog {
         return try recovery.run(expecting: expecting)
     }
 
-    /// Makes the checks of `open` and throws its errors, but changes no file.
+    /// Runs the checks of `open` and throws its errors, but changes no file.
     package static func examine(
         in directory: String, _ fileSystem: any FileSystem, after index: LogIndex
     ) throws(WALError) -> WALExamination {

@@ -17,6 +17,7 @@ extension WriteAheadLog {
         in directory: String, _ fileSystem: any FileSystem
     ) throws(WALError) -> WALOrigin? {
         guard try exists(in: directory, fileSystem) else { return nil }
+
         var path = directory
         let sector: Bytes
         let isWhole: Bool
@@ -34,6 +35,7 @@ extension WriteAheadLog {
             throw WALError(.failed, "the log cannot be read", file: path, cause: error)
         }
         guard isWhole else { throw WALError(.corrupt, "segment is too short", file: path, offset: 0) }
+
         do throws(WALError) {
             let header = try sector.withUnsafeBytes { bytes throws(WALError) in try SegmentHeader.decode(bytes).0 }
             return WALOrigin(metadata: header.metadata, start: header.base)

@@ -16,6 +16,7 @@ extension WriteAheadLog {
             throw WALError(
                 .compacted, "entry \(first.rawValue) was removed; the log begins at entry \(firstIndex.rawValue)")
         }
+
         var result: [Entry] = []
         var bytes = 0
         var next = first
@@ -24,6 +25,7 @@ extension WriteAheadLog {
             guard let segment = segments.last(where: { $0.header.sequence == sample.sequence }) else {
                 invariantFailed("the index names segment \(sample.sequence), which is gone")
             }
+
             let isFull = try read(
                 segment, from: sample.offset, upTo: min(end, sampleEnd), next: &next, into: &result, bytes: &bytes,
                 bytesMax: bytesMax)
@@ -40,6 +42,7 @@ extension WriteAheadLog {
     ) throws(WALError) -> Bool {
         let limit = segment.header.sequence == segments[segments.count - 1].header.sequence ? offset : segment.size
         let reader = SegmentReader(segment.file, size: limit, salt: segment.salt)
+
         var place = start
         while next < end {
             let record: SegmentReader.Record
@@ -49,8 +52,10 @@ extension WriteAheadLog {
                     .corrupt, "the record of entry \(next.rawValue) cannot be read back", file: segment.path,
                     offset: place)
             }
+
             place += header.extent
             guard header.type == RecordType.entry.rawValue else { continue }
+
             let entry = Entry(header, body)
             if let entry, entry.index < next { continue }
             guard let entry, entry.index == next else {
@@ -59,6 +64,7 @@ extension WriteAheadLog {
                     .corrupt, "\(found) was found in place of entry \(next.rawValue)", file: segment.path, offset: place
                 )
             }
+
             if !result.isEmpty, bytes + entry.payload.count > bytesMax { return true }
             bytes += entry.payload.count
             result.append(entry)

@@ -66,6 +66,7 @@ extension WriteAheadLog {
         try enter()
         do throws(IOError) { try adoptSpare() } catch { throw refuseSpare(error) }
         if spare != nil { return }
+
         let free = freeBytes
         let bytes = sizing.segment(free: free)
         guard free - bytes >= sizing.reserve else {
@@ -78,30 +79,36 @@ extension WriteAheadLog {
     /// space. Does so only once.
     private func adoptSpare() throws(IOError) {
         guard mayFindSpare, spare == nil else { return }
+
         let path = path(Spare.fileName)
         if try fileSystem.exists(path) {
             let size = try fileSystem.size(path)
             if size % 4096 == 0, size >= sizing.least, size <= sizing.segment(free: freeBytes) {
                 let file = try fileSystem.open(path, .readWrite)
+
                 // A file can have its length without its blocks, or with blocks that a failed sync lost. Reserve it
                 // again and write its last byte, so that the next sync makes it durable.
                 try file.preallocate(size)
                 try file.writeZeros(1, at: size - 1)
+
                 // The file may have been an old segment, so its content is not known to be zeros.
                 spare = Spare(file: file, size: size, isRecycled: true)
             } else {
                 try fileSystem.remove(path)
             }
         }
+
         mayFindSpare = false
     }
 
     /// Ensures that the spare file has at least `bytes` bytes, all of them reserved.
     private func reserveSpare(bytes: Int) throws(WALError) {
         if let spare, spare.size >= bytes { return }
+
         do throws(IOError) {
             try adoptSpare()
             if let spare, spare.size >= bytes { return }
+
             var next: Spare
             if let spare {
                 next = spare
@@ -110,6 +117,7 @@ extension WriteAheadLog {
                 next = Spare(file: file, size: 0, isRecycled: false)
                 spare = next
             }
+
             try next.file.preallocate(bytes)
             next.size = bytes
             spare = next
@@ -125,7 +133,6 @@ extension WriteAheadLog {
         return failure
     }
 
-    /// Removes the spare file.
     private func removeSpare() {
         // Ignore errors: a file that remains is found when the next one is reserved.
         try? spare?.file.close()
@@ -140,6 +147,7 @@ extension WriteAheadLog {
         let (last, count) = (segments.count - 1, options.zeroedAheadBytes)
         guard offset > segments[last].writtenBytes, batchBytes <= count / 8, offset + count <= segments[last].size
         else { return }
+
         do throws(IOError) { try segments[last].file.writeZeros(count, at: offset) } catch {
             // A full disk is ignored, because the zeros are only an optimization.
             guard error.isNoSpace else { throw fail(error) }
@@ -156,29 +164,36 @@ extension WriteAheadLog {
         guard needed <= Self.segmentBytesMax else {
             throw WALError(.batchTooLarge, "a batch of \(bytes) bytes does not fit in a segment", file: directory)
         }
+
         try reserveSpare(forBatch: SegmentSizing.rounded(needed))
         guard let next = spare else { invariantFailed("no spare segment after it was reserved") }
         try sync()
+
         let header = SegmentHeader(
             sequence: segments[segments.count - 1].header.sequence + 1, metadata: metadata, logSalt: logSalt,
             previous: chain, isRecycled: next.isRecycled,
             base: EntryID(term: map.term(at: map.last) ?? .zero, index: map.last),
             knowsBaseTerm: map.term(at: map.last) != nil, hardState: hardState, size: next.size)
         let path = path(header.fileName)
+
         let checksum: UInt32
-        // A failed sync may have lost the file's length, and another sync would not restore it.
+        // The spare file is not used again after an error. A failed sync may have lost the file's length, and another
+        // sync would not restore it.
         do throws(IOError) { checksum = try Self.write(header, to: next.file) } catch { throw refuseSpare(error) }
         do throws(IOError) { try fileSystem.rename(self.path(Spare.fileName), to: path) } catch {
             throw failUnlessNoSpace(error)
         }
         do throws(IOError) { try fileSystem.syncDirectory(directory) } catch { throw fail(error) }
+
         spare = nil
         next.file.path = path
         segments.append(Segment(header: header, path: path, file: next.file, size: next.size))
         segments[segments.count - 1].writtenBytes = next.writtenBytes
+
         offset = SegmentHeader.bytes
         syncedOffset = offset
         chain = checksum
+
         statistics.segmentsStarted += 1
         markSynced(durably: true)
     }
@@ -187,6 +202,7 @@ extension WriteAheadLog {
     /// then `needed`.
     private func reserveSpare(forBatch needed: Int) throws(WALError) {
         if let spare, spare.size >= needed { return }
+
         var refused = Int.max
         for bytes in [sizing.segment(free: freeBytes), sizing.least, 0] {
             let bytes = max(bytes, needed)
@@ -231,18 +247,20 @@ extension WriteAheadLog {
         return (segments.count, spare?.size) != before
     }
 
-    /// Gets rid of the segments up to one whose file is damaged, so that the next opening does not meet it. Appends go to
-    /// a new segment, and the old ones are deleted when all their entries are at or before `index`. Call it again until
-    /// it returns true.
+    /// Removes a damaged segment and all older ones, so that the next recovery does not read the damage. Appends go to
+    /// a new segment, and the old ones are deleted when all their entries are at or before `index`. Call this function
+    /// again until it returns true.
     ///
     /// Errors: `.noSpace`, the log stays usable; `.failed`; `.closed`.
     package func retire(segment sequence: UInt64, through index: LogIndex) throws(WALError) -> Bool {
         try enter()
         if segments[segments.count - 1].header.sequence == sequence { try roll(for: 0) }
+
         let retired = segments.dropLast().prefix { $0.header.sequence <= sequence }
         guard let last = retired.last else { return true }
         guard map.lastIndex(through: last.header.sequence) <= index else { return false }
-        // See `truncatePrefix` for both syncs. No file is reused, because a bad sector would stay in it.
+
+        // `truncatePrefix` explains both syncs. No file is reused, because a bad sector would stay in it.
         try sync()
         for segment in retired {
             do throws(IOError) {
@@ -252,6 +270,7 @@ extension WriteAheadLog {
             } catch {
                 throw fail(error)
             }
+
             segments.removeFirst()
             map.drop(through: segment.header.sequence)
         }
@@ -265,15 +284,18 @@ extension WriteAheadLog {
         try enter()
         var obsolete = segments.dropLast().prefix { map.lastIndex(through: $0.header.sequence) <= index }
         if obsolete.isEmpty { return }
+
         let retained = retaining()
         var bytes = obsolete.reduce(0) { $0 + $1.size }
         guard bytes > retained else { return }
+
         // Sync first. An entry of the segment may be obsolete only because a newer record replaced it, and a crash
         // could still lose that record.
         try sync()
         while let segment = obsolete.first, bytes > retained {
             obsolete.removeFirst()
             bytes -= segment.size
+
             do throws(IOError) {
                 try discard(segment)
                 // Sync after each segment, so that a crash never leaves a gap between segments.
@@ -281,6 +303,7 @@ extension WriteAheadLog {
             } catch {
                 throw fail(error)
             }
+
             segments.removeFirst()
             map.drop(through: segment.header.sequence)
         }
@@ -293,6 +316,7 @@ extension WriteAheadLog {
             try segment.file.close()
             return try fileSystem.remove(segment.path)
         }
+
         try fileSystem.rename(segment.path, to: path(Spare.fileName))
         mayFindSpare = false
         segment.file.path = path(Spare.fileName)

@@ -43,10 +43,10 @@ package import MartletPrimitives
 // An entry replaces an earlier entry with the same index, and removes all entries after that one.
 //
 // RECOVERY reads all segments, the oldest first, and follows the chain of checksums. If the chain ends in a segment
-// that has a successor, the successor's header must name the last checksum, the last entry and the hard state. Else a
-// synced record is lost, and the log is corrupt. Only marks, which hold nothing, can be lost there unnoticed. If the chain
-// ends in the last segment, at offset X, recovery searches the rest of the file in steps of 8 bytes for records of this
-// segment:
+// that has a successor, the successor's header must name the last checksum, the last entry and the hard state.
+// Otherwise a synced record is lost, and the log is corrupt. Only marks, which hold nothing, can be lost there
+// unnoticed. If the chain ends in the last segment, at offset X, recovery searches the rest of the file in steps of 8
+// bytes for records of this segment:
 //
 // - A record whose `synced` is past X proves that the bytes at X had been synced. The log is corrupt.
 // - In a file that was not recycled, unwritten sectors are zero. If the record at X has no sector of zeros and does not
@@ -158,6 +158,7 @@ package final class WriteAheadLog {
         for entry in entries { bytes += Self.extent(of: entry) }
         try beginBatch(bytes)
         if bytes == 0 { return }
+
         for entry in entries { encode(entry) }
         if let hardState { encode(hardState) }
         try writeBatch()
@@ -168,12 +169,14 @@ package final class WriteAheadLog {
     /// errors of `append`.
     package func restart(after position: EntryID, hardState: HardState) throws(WALError) {
         invariant(hardState.commit <= position.index, "a log restarted behind its commit index")
+
         try beginBatch(RecordHeader.extent(body: 40))
         seal(.restart, bodyBytes: 40) { body in
             body.store(position.index.rawValue, at: 0)
             body.store(position.term.rawValue, at: 8)
             Self.store(hardState, in: body, at: 16)
         }
+
         self.hardState = hardState
         map = LogMap(base: position, knowsTerm: true)
         try writeBatch()
@@ -184,8 +187,10 @@ package final class WriteAheadLog {
     package func sync() throws(WALError) {
         try enter()
         if !hasUnsynced { return }
+
         try padBlock()
         do throws(IOError) { try segments[segments.count - 1].file.syncData() } catch { throw fail(error) }
+
         syncedOffset = offset
         statistics.syncs += 1
         markSynced()
@@ -196,6 +201,7 @@ package final class WriteAheadLog {
     package func close() throws(WALError) {
         if isClosed { return }
         defer { isClosed = true }
+
         if failure == nil {
             let extent = RecordHeader.extent(body: 0)
             if extent <= segments[segments.count - 1].size - offset {
@@ -207,6 +213,7 @@ package final class WriteAheadLog {
             }
             try sync()
         }
+
         do throws(IOError) {
             for segment in segments { try segment.file.close() }
             try spare?.file.close()
@@ -235,10 +242,12 @@ package final class WriteAheadLog {
         let index = entry.index
         invariant(index <= map.last.advanced(by: 1), "an append leaves a gap in the log")
         invariant(index > map.base && index > hardState.commit, "an append replaces a committed entry")
+
         let place = offset + batch.count
         map.append(
             index, entry.term, sequence: segments[segments.count - 1].header.sequence, offset: place,
             stride: options.indexStrideBytes)
+
         seal(.entry, kind: entry.kind.rawValue, bodyBytes: 16 + entry.payload.count) { body in
             body.store(index.rawValue, at: 0)
             body.store(entry.term.rawValue, at: 8)
@@ -254,12 +263,14 @@ package final class WriteAheadLog {
         self.hardState = hardState
     }
 
-    /// See `WALOptions.paddedBytesMax`. The segment keeps room for the record of `close()`.
+    /// Fills the rest of the current block with a mark; see `WALOptions.paddedBytesMax`. The segment keeps room for the
+    /// record that `close()` appends.
     private func padBlock() throws(WALError) {
         let (blockBytes, rest): (Int, Int) = (4096, -offset & 4095)
         guard rest >= RecordHeader.bytes, rest < options.paddedBytesMax, offset - syncedOffset < blockBytes,
             offset + rest < segments[segments.count - 1].size
         else { return }
+
         batch.begin(rest)
         seal(.mark, bodyBytes: rest - RecordHeader.bytes) { $0.initializeMemory(as: UInt8.self, repeating: 0) }
         try writeBatch()
@@ -268,9 +279,11 @@ package final class WriteAheadLog {
     private func writeBatch() throws(WALError) {
         let segment = segments[segments.count - 1]
         do throws(IOError) { try segment.file.write(batch.bytes, at: offset) } catch { throw fail(error) }
+
         offset += batch.count
         statistics.bytesWritten += UInt64(batch.count)
         statistics.writes += 1
+
         try zeroAhead(batchBytes: batch.count)
         batch.end()
     }
@@ -280,9 +293,12 @@ package final class WriteAheadLog {
         _ type: RecordType, kind: UInt8 = 0, bodyBytes: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void
     ) {
         let record = batch.add(RecordHeader.extent(body: bodyBytes))
+        // The padding is in the last eight bytes, and must be zero.
         record.store(UInt64(0), at: record.count - 8)
+
         let end = RecordHeader.bytes + bodyBytes
         fill(UnsafeMutableRawBufferPointer(rebasing: record[RecordHeader.bytes..<end]))
+
         chain = RecordHeader.seal(
             record, type: type, kind: kind, length: bodyBytes, previous: chain, synced: syncedOffset,
             salt: segments[segments.count - 1].salt)
