@@ -45,12 +45,16 @@ package struct LogCheck {
             SegmentHeader.parse(fileName: name).map { (sequence: $0.sequence, path: "\(directory)/\(name)") }
         }.filter { $0.sequence >= sequence }
         guard let segment = segments.first else { return .finished }
-        if segment.sequence != sequence { (sequence, offset) = (segment.sequence, 0) }
+        if segment.sequence != sequence {
+            sequence = segment.sequence
+            offset = 0
+        }
 
         var fault: WALError?
         do throws(IOError) {
             let file = try open(segment.path)
-            let end = mark.flatMap { $0.sequence == sequence && segments.count == 1 ? $0.offset : nil }
+            let isNewest = segments.count == 1
+            let end = mark.flatMap { $0.sequence == sequence && isNewest ? $0.offset : nil }
             let successor = segments.dropFirst().first?.path
             guard let outcome = try verify(file, syncedEnd: end, successor: successor, bytesMax: bytesMax) else {
                 return .more
@@ -62,7 +66,8 @@ package struct LogCheck {
             fault = WALError(unreadable: error)
         }
 
-        (sequence, offset) = (sequence + 1, 0)
+        sequence += 1
+        offset = 0
         if let fault, try fileSystem.exists(segment.path) { return .damaged(segment: segment.sequence, fault) }
         return segments.count > 1 ? .more : .finished
     }
@@ -76,7 +81,10 @@ package struct LogCheck {
         guard let (header, checksum) = try SegmentHeader.read(file), header.sequence == sequence else {
             return SegmentEnd(fault: "the segment's header has changed")
         }
-        if offset == 0 { (offset, chain) = (SegmentHeader.bytes, checksum) }
+        if offset == 0 {
+            offset = SegmentHeader.bytes
+            chain = checksum
+        }
 
         // Without the mark, the end of the newest segment cannot be told from an append that is under way.
         guard syncedEnd != nil || successor != nil else { return SegmentEnd() }
@@ -91,11 +99,14 @@ package struct LogCheck {
         }
 
         let changed = SegmentEnd(fault: "a record has changed since it was synced")
-        guard let successor else { return offset < syncedEnd ?? 0 ? changed : SegmentEnd() }
+        guard let successor else {
+            let lacksSyncedRecords = offset < (syncedEnd ?? 0)
+            return lacksSyncedRecords ? changed : SegmentEnd()
+        }
 
         // If the successor's header is damaged, the check of that segment reports it.
-        let next = try? SegmentHeader.read(try open(successor))
-        return next?.header.previous ?? chain == chain ? SegmentEnd() : changed
+        guard let next = try? SegmentHeader.read(try open(successor)) else { return SegmentEnd() }
+        return next.header.previous == chain ? SegmentEnd() : changed
     }
 }
 

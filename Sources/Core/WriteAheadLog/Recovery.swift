@@ -128,11 +128,11 @@ struct Recovery {
         }
 
         if let expected = expecting ?? segments.last?.header.metadata, header.metadata != expected {
-            let (found, wanted) = (header.metadata, expected)
+            let found = header.metadata
             throw refuse(
                 .wrongMember,
                 "segment of cluster \(found.clusterID.hex()), member \(found.memberID), "
-                    + "expected cluster \(wanted.clusterID.hex()), member \(wanted.memberID)", path)
+                    + "expected cluster \(expected.clusterID.hex()), member \(expected.memberID)", path)
         }
         guard header.fileName == name else {
             throw refuse(.corrupt, "the file was renamed: its segment header belongs to \(header.fileName)", path, 0)
@@ -152,8 +152,8 @@ struct Recovery {
 
         // Records with equal bodies, such as marks, have equal checksums. So the chain alone can miss the loss of the
         // records between two of them.
-        let hasTerm = !header.knowsBaseTerm || map.term(at: map.last) ?? header.base.term == header.base.term
-        guard header.base.index == map.last, hasTerm, header.hardState == hardState else {
+        let termMatches = !header.knowsBaseTerm || (map.term(at: map.last) ?? header.base.term) == header.base.term
+        guard header.base.index == map.last, termMatches, header.hardState == hardState else {
             throw refuse(.corrupt, "the segment does not continue the previous one", next.path, 0)
         }
     }
@@ -234,8 +234,10 @@ struct Recovery {
 
         if index > after {
             guard let entry = Entry(header, body) else { return false }
-            if let first = entries.first, index.rawValue < first.index.rawValue + UInt64(entries.count) {
-                entries.removeLast(Int(first.index.rawValue + UInt64(entries.count) - max(index, first.index).rawValue))
+            if let first = entries.first {
+                let end = first.index.rawValue + UInt64(entries.count)
+                let replacesEntries = index.rawValue < end
+                if replacesEntries { entries.removeLast(Int(end - max(index, first.index).rawValue)) }
             }
             entries.append(entry)
         } else {
@@ -254,10 +256,12 @@ struct Recovery {
     /// Checks that the segment has its original length. A segment is preallocated before it gets its final name, so a
     /// crash never leaves a shorter one.
     private func checkLength(of segment: Segment) throws(WALError) {
-        let made = segment.header.size
+        let originalSize = segment.header.size
         // Early versions did not store the length. Their segments are all a multiple of 4096 bytes long.
-        guard segment.size < made || segment.size % 4096 != 0 else { return }
-        let length = made > 0 ? "\(made) bytes long" : "made longer"
+        let isTruncated = segment.size < originalSize || segment.size % 4096 != 0
+        guard isTruncated else { return }
+
+        let length = originalSize > 0 ? "\(originalSize) bytes long" : "made longer"
         throw refuse(
             .corrupt, "the segment's end was cut off: it was \(length) and has \(segment.size) bytes; \(loss)",
             segment.path, segment.size)
@@ -278,9 +282,10 @@ struct Recovery {
 
     /// Checks that the record before the mark's offset is the one that was there when the mark was written.
     private func checkMark(in segment: Segment) throws(WALError) {
-        guard let mark, offset == mark.offset, mark.sequence == segment.header.sequence, chain != mark.chain,
-            mark.logSalt == segment.header.logSalt
-        else { return }
+        guard let mark, offset == mark.offset else { return }
+        let isMarkedSegment = mark.sequence == segment.header.sequence && mark.logSalt == segment.header.logSalt
+        guard isMarkedSegment, chain != mark.chain else { return }
+
         throw refuse(.corrupt, "the last synced record is not the one in the log", segment.path, offset)
     }
 

@@ -50,7 +50,8 @@ final class SegmentReader {
     /// Returns `count` bytes of the file, valid until the next call, or nil if the file ends before.
     func bytes(at offset: Int, count: Int) throws(IOError) -> UnsafeRawBufferPointer? {
         guard count <= size - offset else { return nil }
-        if offset < windowStart || offset + count > windowStart + windowCount {
+        let isInWindow = offset >= windowStart && offset + count <= windowStart + windowCount
+        if !isInWindow {
             try fill(at: offset, count: count)
             if windowCount < count { return nil }
         }

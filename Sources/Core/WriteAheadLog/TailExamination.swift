@@ -39,15 +39,16 @@ struct TailExamination {
             }
         }
 
-        var place = start + 8
-        while place + RecordHeader.bytes <= reader.size {
-            guard let found = try record(from: &place) else { break }
-            end = max(end, place + found.header.extent)
-            if found.isValid, found.header.synced > start, found.header.synced <= place {
+        var offset = start + 8
+        while offset + RecordHeader.bytes <= reader.size {
+            guard let found = try record(from: &offset) else { break }
+            end = max(end, offset + found.header.extent)
+            let provesSync = found.isValid && found.header.synced > start && found.header.synced <= offset
+            if provesSync {
                 return
-                    "a record that had been synced is damaged: the one at offset \(place) was appended after that sync"
+                    "a record that had been synced is damaged: the one at offset \(offset) was appended after that sync"
             }
-            place += 8
+            offset += 8
         }
 
         if !isRecycled { end = max(end, try lastNonzero()) }
@@ -60,22 +61,22 @@ struct TailExamination {
         guard !isRecycled, let bytes = try reader.bytes(at: start, count: count) else { return false }
         if bytes[count - 1] == 0 { return false }
 
-        var place = 0
-        while place < count {
-            let stop = min(count, ((start + place) / 512 + 1) * 512 - start)
-            if bytes[place..<stop].allSatisfy({ $0 == 0 }) { return false }
-            place = stop
+        var offset = 0
+        while offset < count {
+            let sectorEnd = min(count, ((start + offset) / 512 + 1) * 512 - start)
+            if bytes[offset..<sectorEnd].allSatisfy({ $0 == 0 }) { return false }
+            offset = sectorEnd
         }
         return true
     }
 
-    /// Finds the next record of this segment at or after `place`, and moves `place` to it. Returns nil if there is
+    /// Finds the next record of this segment at or after `offset`, and moves `offset` to it. Returns nil if there is
     /// none.
-    func record(from place: inout Int) throws(IOError) -> (header: RecordHeader, isValid: Bool)? {
+    func record(from offset: inout Int) throws(IOError) -> (header: RecordHeader, isValid: Bool)? {
         let step = 64 << 10
-        while place < writtenEnd, place + RecordHeader.bytes <= reader.size {
-            let count = min(step, reader.size - place)
-            guard let bytes = try reader.bytes(at: place, count: count) else { return nil }
+        while offset < writtenEnd, offset + RecordHeader.bytes <= reader.size {
+            let count = min(step, reader.size - offset)
+            guard let bytes = try reader.bytes(at: offset, count: count) else { return nil }
 
             var candidate: Int?
             var i = 0
@@ -89,15 +90,15 @@ struct TailExamination {
             }
 
             guard let candidate else {
-                place += (count - RecordHeader.bytes) / 8 * 8 + 8
+                offset += (count - RecordHeader.bytes) / 8 * 8 + 8
                 continue
             }
 
-            place += candidate
-            switch try reader.record(at: place) {
+            offset += candidate
+            switch try reader.record(at: offset) {
             case .valid(let header, _): return (header, true)
             case .brokenBody(let header): return (header, false)
-            case .none: place += 8
+            case .none: offset += 8
             }
         }
         return nil
@@ -106,16 +107,16 @@ struct TailExamination {
     /// The offset after the last nonzero byte of the file, or `start` if only zeros follow it.
     private func lastNonzero() throws(IOError) -> Int {
         var result = start
-        var place = start
-        while place < writtenEnd {
-            let count = min(64 << 10, reader.size - place)
-            guard let bytes = try reader.bytes(at: place, count: count) else { break }
+        var offset = start
+        while offset < writtenEnd {
+            let count = min(64 << 10, reader.size - offset)
+            guard let bytes = try reader.bytes(at: offset, count: count) else { break }
 
             var last = count
             while last >= 8, bytes.number(at: last - 8, UInt64.self) == 0 { last -= 8 }
             while last > 0, bytes[last - 1] == 0 { last -= 1 }
-            if last > 0 { result = place + last }
-            place += count
+            if last > 0 { result = offset + last }
+            offset += count
         }
         return result
     }

@@ -40,20 +40,21 @@ extension WriteAheadLog {
         _ segment: Segment, from start: Int, upTo end: LogIndex, next: inout LogIndex, into result: inout [Entry],
         bytes: inout Int, bytesMax: Int
     ) throws(WALError) -> Bool {
-        let limit = segment.header.sequence == segments[segments.count - 1].header.sequence ? offset : segment.size
+        let isNewest = segment.header.sequence == segments[segments.count - 1].header.sequence
+        let limit = isNewest ? offset : segment.size
         let reader = SegmentReader(segment.file, size: limit, salt: segment.salt)
 
-        var place = start
+        var position = start
         while next < end {
             let record: SegmentReader.Record
-            do throws(IOError) { record = try reader.record(at: place) } catch { throw fail(error) }
+            do throws(IOError) { record = try reader.record(at: position) } catch { throw fail(error) }
             guard case .valid(let header, let body) = record, header.type != RecordType.restart.rawValue else {
                 throw WALError(
                     .corrupt, "the record of entry \(next.rawValue) cannot be read back", file: segment.path,
-                    offset: place)
+                    offset: position)
             }
 
-            place += header.extent
+            position += header.extent
             guard header.type == RecordType.entry.rawValue else { continue }
 
             let entry = Entry(header, body)
@@ -61,8 +62,8 @@ extension WriteAheadLog {
             guard let entry, entry.index == next else {
                 let found = entry.map { "entry \($0.index.rawValue)" } ?? "a record of kind \(header.kind)"
                 throw WALError(
-                    .corrupt, "\(found) was found in place of entry \(next.rawValue)", file: segment.path, offset: place
-                )
+                    .corrupt, "\(found) was found in place of entry \(next.rawValue)", file: segment.path,
+                    offset: position)
             }
 
             if !result.isEmpty, bytes + entry.payload.count > bytesMax { return true }

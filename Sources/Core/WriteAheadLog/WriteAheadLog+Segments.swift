@@ -83,7 +83,8 @@ extension WriteAheadLog {
         let path = path(Spare.fileName)
         if try fileSystem.exists(path) {
             let size = try fileSystem.size(path)
-            if size % 4096 == 0, size >= sizing.least, size <= sizing.segment(free: freeBytes) {
+            let hasUsableSize = size % 4096 == 0 && size >= sizing.least && size <= sizing.segment(free: freeBytes)
+            if hasUsableSize {
                 let file = try fileSystem.open(path, .readWrite)
 
                 // A file can have its length without its blocks, or with blocks that a failed sync lost. Reserve it
@@ -144,9 +145,11 @@ extension WriteAheadLog {
     /// Writes zeros after the last batch, if the batch was small and has reached unwritten blocks. See
     /// `WALOptions.zeroedAheadBytes`.
     func zeroAhead(batchBytes: Int) throws(WALError) {
-        let (last, count) = (segments.count - 1, options.zeroedAheadBytes)
-        guard offset > segments[last].writtenBytes, batchBytes <= count / 8, offset + count <= segments[last].size
-        else { return }
+        let last = segments.count - 1
+        let count = options.zeroedAheadBytes
+        let reachesUnwrittenBlocks = offset > segments[last].writtenBytes
+        let isSmallBatch = batchBytes <= count / 8
+        guard reachesUnwrittenBlocks, isSmallBatch, offset + count <= segments[last].size else { return }
 
         do throws(IOError) { try segments[last].file.writeZeros(count, at: offset) } catch {
             // A full disk is ignored, because the zeros are only an optimization.

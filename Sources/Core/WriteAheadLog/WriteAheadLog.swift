@@ -243,9 +243,9 @@ package final class WriteAheadLog {
         invariant(index <= map.last.advanced(by: 1), "an append leaves a gap in the log")
         invariant(index > map.base && index > hardState.commit, "an append replaces a committed entry")
 
-        let place = offset + batch.count
+        let recordOffset = offset + batch.count
         map.append(
-            index, entry.term, sequence: segments[segments.count - 1].header.sequence, offset: place,
+            index, entry.term, sequence: segments[segments.count - 1].header.sequence, offset: recordOffset,
             stride: options.indexStrideBytes)
 
         seal(.entry, kind: entry.kind.rawValue, bodyBytes: 16 + entry.payload.count) { body in
@@ -266,10 +266,12 @@ package final class WriteAheadLog {
     /// Fills the rest of the current block with a mark; see `WALOptions.paddedBytesMax`. The segment keeps room for the
     /// record that `close()` appends.
     private func padBlock() throws(WALError) {
-        let (blockBytes, rest): (Int, Int) = (4096, -offset & 4095)
-        guard rest >= RecordHeader.bytes, rest < options.paddedBytesMax, offset - syncedOffset < blockBytes,
-            offset + rest < segments[segments.count - 1].size
-        else { return }
+        let blockBytes = 4096
+        let rest = -offset & (blockBytes - 1)
+        guard rest >= RecordHeader.bytes, rest < options.paddedBytesMax else { return }
+
+        let isSmallSync = offset - syncedOffset < blockBytes
+        guard isSmallSync, offset + rest < segments[segments.count - 1].size else { return }
 
         batch.begin(rest)
         seal(.mark, bodyBytes: rest - RecordHeader.bytes) { $0.initializeMemory(as: UInt8.self, repeating: 0) }
