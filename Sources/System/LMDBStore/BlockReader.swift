@@ -1,9 +1,10 @@
 import CMartletPlatform
 import MartletPrimitives
 
-/// Reads a store's file with system calls. Where the disk fails they return an error, and the memory map a signal.
+/// Reads a store's file with system calls. Where the disk fails, a system call returns an error, whereas an access to
+/// the memory map would raise a signal.
 final class BlockReader {
-    /// The unit in which unreadable parts are told apart.
+    /// Unreadable parts of a file are reported in blocks of this size.
     static let blockBytes = 4096
     private static let pieceBytes = 1 << 20
 
@@ -16,10 +17,11 @@ final class BlockReader {
         readsDevice = false
     }
 
-    /// Reads past the page cache. Returns nil if the file system cannot.
+    /// Reads from the device, bypassing the page cache. Returns nil if the file system does not support that.
     init?(deviceOf path: String) {
         descriptor = martlet_open(path, Int32(MARTLET_OPEN_DEVICE))
         readsDevice = true
+
         var byte: UInt8 = 0
         guard descriptor >= 0, case let result = martlet_read_device(descriptor, &byte, 1, 0),
             result >= 0 || martlet_is_damage(Int32(-result)) != 0
@@ -43,10 +45,13 @@ final class BlockReader {
     func unreadableBlocks(fileBytes: Int) -> [Int] {
         let buffer = UnsafeMutableRawPointer.allocate(byteCount: min(Self.pieceBytes, fileBytes), alignment: 16)
         defer { buffer.deallocate() }
+
         func fails(_ range: Range<Int>) -> Bool {
             let result = read(range, into: buffer)
             return result < 0 && martlet_is_damage(Int32(-result)) != 0
         }
+
+        // Chunks that are holes are skipped. Only a chunk that fails is read again block by block.
         return Self.blocks(of: 0..<fileBytes, bytes: Self.pieceBytes)
             .filter { martlet_next_data(descriptor, Int64($0.lowerBound)) < $0.upperBound && fails($0) }
             .flatMap { Self.blocks(of: $0).filter(fails).map(\.lowerBound) }

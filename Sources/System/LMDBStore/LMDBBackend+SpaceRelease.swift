@@ -22,8 +22,9 @@ import Synchronization
 ///
 /// The list has no checksum. It is used only if it is in order, and names no page twice and no impossible page.
 extension LMDBBackend {
-    /// Runs one slice of a pass. Throws the errors of a commit, and `.corrupted` for an impossible list of free pages.
-    /// If the file system refuses, the pass ends, and `SpaceRelease.failure` has the reason. Backend thread.
+    /// Runs one slice of a pass, on the backend thread. Throws the errors of a commit, and `.corrupted` for an
+    /// impossible list of free pages. If the file system refuses to make a hole, the pass finishes, and
+    /// `SpaceRelease.failure` contains the reason.
     package func releaseSpace(_ pass: inout SpaceRelease) throws(StoreError) {
         try releaseSpace(&pass, runsMax: SpaceRelease.sliceRunsMax, bytesMax: pass.sliceBytesMax)
     }
@@ -33,14 +34,18 @@ extension LMDBBackend {
         if isPoisoned.load(ordering: .acquiring) { throw .poisoned }
         if !isOpen { throw .closed }
         if pass.isFinished { return }
+
         try pages.finish()
         if pass.commitsLeft > 0 {
             pass.commitsLeft -= 1
             return try commitNothing()
         }
+
+        // This transaction writes nothing. It only holds the writer lock.
         var writing: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, 0, &writing), "mdb_txn_begin")
         defer { mdb_txn_abort(writing) }
+
         let newest = mdb_txn_id(writing) - 1
         if pass.snapshot != newest { try collect(&pass, newest) }
         try makeHoles(&pass, runsMax: runsMax, bytesMax: bytesMax)
@@ -48,6 +53,7 @@ extension LMDBBackend {
 
     // MARK: The list of free pages
 
+    /// Collects the free pages that no image can contain any more, starting at `pass.firstRecord`.
     private func collect(_ pass: inout SpaceRelease, _ newest: Int) throws(StoreError) {
         let limit = min(oldestImage(), newest - SpaceRelease.marginCommits)
         var info = MDB_envinfo()
@@ -55,15 +61,18 @@ extension LMDBBackend {
         pass.pages = PageSet(limit: info.me_last_pgno + 1)
         pass.nextRecord = nil
         pass.snapshot = newest
+
         // LMDB shows the list only to read transactions. The image of this one is the newest commit.
         var reading: OpaquePointer?
         try LMDBError.check(
             mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &reading), "mdb_txn_begin for the list of free pages")
         defer { mdb_txn_abort(reading) }
         invariant(mdb_txn_id(reading) == newest, "a commit beside the backend thread's")
+
         var cursor: OpaquePointer?
         try LMDBError.check(mdb_cursor_open(reading, 0, &cursor), "mdb_cursor_open of the list of free pages")
         defer { mdb_cursor_close(cursor) }
+
         var value = MDB_val()
         var (code, record) = seek(cursor, pass.firstRecord, &value)
         while code == 0, record < limit {
@@ -71,11 +80,13 @@ extension LMDBBackend {
                 pass.nextRecord = record
                 return
             }
+
             try add(value, of: record, to: &pass.pages)
             var key = MDB_val()
             code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)
             if code == 0 { record = key.mv_data.loadUnaligned(as: Int.self) }
         }
+
         if code != 0, code != MDB_NOTFOUND { throw LMDBError.make(code, "reading the list of free pages") }
     }
 
@@ -93,8 +104,10 @@ extension LMDBBackend {
         guard value.mv_size >= wordBytes, let base = UnsafeRawPointer(value.mv_data) else {
             throw damagedList(record, "\(value.mv_size) bytes")
         }
+
         let count = base.loadUnaligned(as: Int.self)
         guard count >= 0, count < value.mv_size / wordBytes else { throw damagedList(record, "\(count) pages") }
+
         var previous = pages.limit
         for place in 0..<count {
             let page = base.loadUnaligned(fromByteOffset: (place + 1) * wordBytes, as: Int.self)
@@ -126,7 +139,7 @@ extension LMDBBackend {
     /// `.max` if it names no image, 0 if it cannot be parsed.
     static func image(ofReaderLine line: String) -> Int {
         let words = line.split { $0 == " " || $0 == "\n" }
-        // The heading, or the message that there are no readers.
+        // A line without a process ID is the heading, or says that there are no readers.
         guard let first = words.first, Int(first) != nil else { return .max }
         guard words.count == 3 else { return 0 }
         return words[2] == "-" ? .max : Int(words[2]) ?? 0
@@ -137,23 +150,29 @@ extension LMDBBackend {
     private func makeHoles(_ pass: inout SpaceRelease, runsMax: Int, bytesMax: Int) throws(StoreError) {
         var descriptor: Int32 = -1
         try LMDBError.check(mdb_env_get_fd(environment, &descriptor), "mdb_env_get_fd")
+
         var runs = 0
         var bytes = 0
         while let run = pass.pages.run(from: pass.nextPage) {
             guard runs < runsMax, bytes < bytesMax else { return }
             runs += 1
+
             let end = min(run.upperBound, run.lowerBound + max(1, (bytesMax - bytes) / pageBytes))
             let range = run.lowerBound * pageBytes..<end * pageBytes
             let before = pass.releasedBytes
             let next = makeHole(range, descriptor, &pass)
             if pass.isFinished { return }
+
             bytes += pass.releasedBytes - before
             pass.nextPage = min(next / pageBytes, pass.pages.limit)
         }
+
         if let next = pass.nextRecord {
             (pass.firstRecord, pass.nextRecord, pass.nextPage, pass.snapshot) = (next, nil, 0, nil)
             return
         }
+
+        // A failed commit may have left data after the last page.
         var file = stat()
         var rest = pass.pages.limit * pageBytes
         let length = fstat(descriptor, &file) == 0 ? Int(file.st_size) : 0
@@ -166,10 +185,12 @@ extension LMDBBackend {
         let data = Int(martlet_next_data(descriptor, Int64(range.lowerBound)))
         // Everything before `data` is a hole already.
         guard data < range.upperBound else { return data }
+
         let start = data - data % pageBytes
         let hole = Int(martlet_next_hole(descriptor, Int64(data)))
         let isHoleWithin = hole < range.upperBound - pageBytes
         let end = isHoleWithin ? (hole + pageBytes - 1) / pageBytes * pageBytes : range.upperBound
+
         let code = martlet_punch_hole(descriptor, Int64(start), Int64(end - start))
         if code < 0 {
             pass.failure = SpaceRelease.Failure(
@@ -193,6 +214,7 @@ extension LMDBBackend {
     private func rewriteFormat() throws(StoreError) {
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin")
+
         let code = MetaKey.format.withUnsafeBytes { bytes -> Int32 in
             var key = MDB_val(mv_size: bytes.count, mv_data: UnsafeMutableRawPointer(mutating: bytes.baseAddress))
             var value = MDB_val()
@@ -200,6 +222,7 @@ extension LMDBBackend {
             // A new file has no space to return.
             if found == MDB_NOTFOUND { return 0 }
             if found != 0 { return found }
+
             // Copy the value first: the write replaces the page that contains it.
             var copy = Array(UnsafeRawBufferPointer(start: value.mv_data, count: value.mv_size))
             return copy.withUnsafeMutableBytes { content in
@@ -207,6 +230,7 @@ extension LMDBBackend {
                 return mdb_put(transaction, meta, &key, &value, 0)
             }
         }
+
         if code != 0 {
             mdb_txn_abort(transaction)
             throw LMDBError.make(code, "writing the format again")

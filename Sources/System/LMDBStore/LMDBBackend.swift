@@ -35,7 +35,13 @@ package struct LMDBOptions: Sendable {
     package init() {}
 }
 
-/// A backend in one LMDB file with three tables: `revisions`, `meta` and `catalog`.
+/// The store's backend: one LMDB file with three tables, `revisions`, `meta` and `catalog`.
+///
+/// Owner: the backend thread commits and releases space. Other threads read through a reader of their own.
+///
+/// Invariants:
+/// - LMDB follows no page before `PageGuard` has checked it.
+/// - After a commit has failed for any reason but a full disk, the backend is poisoned and refuses further commits.
 ///
 /// Pages are written with `pwrite`, not through the memory map (no `MDB_WRITEMAP`). LMDB never overwrites a page that
 /// the last commit refers to, and a commit is valid only when its root page has been written and synced. So a crash at
@@ -64,6 +70,8 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     ) throws(StoreError) {
         var statistics = MDB_stat()
         try LMDBError.check(mdb_env_stat(environment, &statistics), "mdb_env_stat")
+
+        // The store also works without its catalog. `obstacle` is the reason why the catalog cannot be used.
         var obstacle = pages.catalogDamage.map { "its pages are damaged: \($0)" }
         var tables: [MDB_dbi] = []
         if obstacle == nil, options.addsCatalog || !pages.lacksCatalog {
@@ -75,6 +83,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             }
         }
         if tables.isEmpty { tables = try Self.openTables(["revisions", "meta"], environment, options) }
+
         self.path = path
         self.environment = environment
         self.pages = pages
@@ -95,6 +104,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         )
         try EmptyLMDBFile.create(path: path, pageBytes: options.pageBytes)
         let environment = try openEnvironment(path: path, options: options)
+
         do throws(StoreError) {
             var stale: Int32 = 0
             try LMDBError.check(mdb_reader_check(environment, &stale), "mdb_reader_check")
@@ -112,31 +122,37 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         var transaction: OpaquePointer?
         let (access, creation) = options.isReadOnly ? (UInt32(MDB_RDONLY), 0) : (0, UInt32(MDB_CREATE))
         try LMDBError.check(mdb_txn_begin(environment, nil, access, &transaction), "mdb_txn_begin")
+
         var tables = [MDB_dbi](repeating: 0, count: names.count)
         for (index, name) in names.enumerated() {
             let code = mdb_dbi_open(transaction, name, creation, &tables[index])
             if code != 0 { mdb_txn_abort(transaction) }
             try LMDBError.check(code, "mdb_dbi_open \(name)")
         }
+
         try LMDBError.check(mdb_txn_commit(transaction), "mdb_txn_commit of the tables")
         return tables
     }
 
+    /// Opens the environment, and halves its address range for as long as the system refuses the range.
     private static func openEnvironment(path: String, options: LMDBOptions) throws(StoreError) -> OpaquePointer {
         var mapBytes = max(options.mapBytes, 1 << 16)
         while true {
             var created: OpaquePointer?
             try LMDBError.check(mdb_env_create(&created), "mdb_env_create")
             guard let environment = created else { throw .system(code: ENOMEM, operation: "mdb_env_create") }
+
             var code = mdb_env_set_mapsize(environment, mapBytes)
             if code == 0 { code = mdb_env_set_maxdbs(environment, 4) }
             if code == 0 { code = mdb_env_set_maxreaders(environment, options.readersMax) }
             if code == 0 { code = mdb_env_set_assert(environment) { LMDBDamage.found(in: $0, $1) } }
+
             var flags = UInt32(MDB_NOSUBDIR) | UInt32(MDB_NOTLS)
             if options.isSyncOff { flags |= UInt32(MDB_NOSYNC) }
             if options.isReadOnly { flags |= UInt32(MDB_RDONLY) | UInt32(MDB_NOLOCK) }
             if code == 0 { code = LMDBFiles.open(environment, path: path, flags: flags) }
             if code == 0 { return environment }
+
             LMDBFiles.close(environment)
             guard code == ENOMEM, mapBytes / 2 >= options.mapBytesMin else {
                 throw LMDBError.make(code, "opening \(path)")
@@ -155,6 +171,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         try LMDBError.check(mdb_env_info(environment, &info), "mdb_env_info")
         try LMDBError.check(mdb_env_stat(environment, &statistics), "mdb_env_stat")
         guard stat(path, &file) == 0 else { throw .system(code: errno, operation: "stat \(path)") }
+
         let bytes = off_t(info.me_last_pgno + 1) * off_t(statistics.ms_psize)
         guard file.st_size < bytes else { return }
         guard truncate(path, bytes) == 0 else { throw .system(code: errno, operation: "extending \(path)") }
@@ -172,12 +189,14 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     package var sizes: BackendSizes {
         FileAccessCheck.check()
         guard isOpen else { return BackendSizes(fileBytes: 0, inUseBytes: 0) }
+
         var info = MDB_envinfo()
         var transaction: OpaquePointer?
         guard mdb_env_info(environment, &info) == 0,
             mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction) == 0
         else { return BackendSizes(fileBytes: 0, inUseBytes: 0) }
         defer { mdb_txn_abort(transaction) }
+
         // The file begins with two root pages.
         var pages = 2
         // LMDB's counts have no checksum, so a damaged one must not overflow the sums.
@@ -189,6 +208,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
                 pages += min(max(count, 0), filePages)
             }
         }
+
         let inUseBytes = pages * pageBytes
         let fileBytes = occupiedBytes ?? filePages * pageBytes
         return BackendSizes(fileBytes: max(fileBytes, inUseBytes), inUseBytes: inUseBytes)
@@ -209,6 +229,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         FileAccessCheck.check()
         if isPoisoned.load(ordering: .acquiring) { throw .poisoned }
         if !isOpen { throw .closed }
+
         do throws(StoreError) {
             try store(batch)
         } catch {
@@ -220,14 +241,18 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         }
     }
 
+    /// Writes the records, the meta entries and the catalog of a batch in one transaction.
     private func store(_ batch: PersistBatch) throws(StoreError) {
         if batch.deletions.isEmpty { try pages.checkAllRegions() } else { try pages.finish() }
+
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin")
+
         do throws(StoreError) {
             var cursor: OpaquePointer?
             try LMDBError.check(mdb_cursor_open(transaction, revisions, &cursor), "mdb_cursor_open")
             defer { mdb_cursor_close(cursor) }
+
             for revision in batch.deletions { try delete(revision, cursor) }
             for entry in batch.revisions {
                 try entry.visit { (event, revision) throws(StoreError) in
@@ -241,6 +266,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             mdb_txn_abort(transaction)
             throw error
         }
+
         var hasUnlisted = false
         do throws(StoreError) {
             for change in batch.meta { try apply(change, transaction) }
@@ -252,10 +278,12 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             mdb_txn_abort(transaction)
             throw error
         }
+
         let code = mdb_txn_commit(transaction)
         // LMDB reports EIO if a full disk cuts a write short.
         if code == EIO, isDiskFull { throw .noSpace }
         try LMDBError.check(code, "mdb_txn_commit")
+
         catalog.note(hasUnlisted: hasUnlisted)
         if isWritebackEager { try beginWriteback() }
     }
@@ -293,6 +321,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             if code == 0 { write(value.mv_data) }
             return code
         }
+
         if code == MDB_KEYEXIST {
             throw .corrupted(revision: revision, detail: "the file already has this revision or a later one")
         }
@@ -306,6 +335,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
                 let code = mdb_del(transaction, meta, &key, nil)
                 return code == MDB_NOTFOUND ? 0 : code
             }
+
             return content.withUnsafeBytes { bytes in
                 var value = MDB_val(mv_size: 4 + bytes.count, mv_data: nil)
                 let code = mdb_put(transaction, meta, &key, &value, UInt32(MDB_RESERVE))
@@ -316,6 +346,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
                 return code
             }
         }
+
         try LMDBError.check(code, "writing meta entry \(change.key)")
     }
 }

@@ -37,6 +37,7 @@ struct LMDBCatalogTransaction: CatalogTransaction {
     func scanRecords(from revision: Revision, _ body: (StoredRecord) -> Bool) throws(StoreError) {
         let cursor = try LMDBCursor(transaction, backend.revisions)
         defer { cursor.close() }
+
         var row = try cursor.move(MDB_SET_RANGE, revision)
         while let (revision, value) = row, body(try StoredValue.decodeUnverified(revision, value)) {
             row = try cursor.move(MDB_NEXT)

@@ -30,6 +30,7 @@ struct LMDBCursor {
             if code == 0 { found = RevisionKey.read(key.bytes) }
             return code
         }
+
         if code == MDB_NOTFOUND { return nil }
         try LMDBError.check(code, revision == .end ? "reading the next revision" : "reading revision \(revision.main)")
         guard let found else { throw .corrupted(revision: nil, detail: "a key is not a revision") }

@@ -3,12 +3,12 @@ package import MartletMVCC
 import MartletPrimitives
 import Synchronization
 
-/// Handles assertions that fail in LMDB because the file is damaged. LMDB alone would end the process without the
-/// file's name.
+/// Handles assertions that fail in LMDB because the file is damaged. LMDB alone would abort the process without naming
+/// the file.
 package enum LMDBDamage {
     private static let handler = Mutex<(@Sendable (StoreError) -> Never)?>(nil)
 
-    /// Sets the function that ends the process. Its argument names the file. Without the function, the process traps.
+    /// Sets the function that exits the process. Its argument names the file. Without the function, the process traps.
     package static func handle(_ end: @escaping @Sendable (StoreError) -> Never) { handler.withLock { $0 = end } }
 
     /// LMDB calls this on the thread that found the damage. The function must not return.

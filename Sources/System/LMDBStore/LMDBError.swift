@@ -40,6 +40,7 @@ enum StoredValue {
         guard value.mv_size >= headBytes, let base = UnsafeRawPointer(value.mv_data) else {
             throw .corrupted(revision: revision, detail: "the value has \(value.mv_size) bytes")
         }
+
         let flags = base.load(fromByteOffset: 4, as: UInt8.self)
         let record = StoredRecord(
             revision: revision, isTombstone: flags & RecordChecksum.tombstoneFlag != 0,
@@ -79,6 +80,7 @@ enum MetaValue {
         guard value.mv_size >= 4, let base = UnsafeRawPointer(value.mv_data) else {
             throw .corrupted(revision: nil, detail: "meta entry \(key) has \(value.mv_size) bytes")
         }
+
         let content = UnsafeRawBufferPointer(start: base + 4, count: value.mv_size - 4)
         let expected = UInt32(littleEndian: base.loadUnaligned(as: UInt32.self))
         guard key.withUnsafeBytes({ checksum($0, content) }) == expected else {

@@ -5,11 +5,11 @@ import MartletMVCC
 
 /// The files of an open LMDB environment, whose lock file is in memory.
 ///
-/// Every read writes to the mapped lock file. On a full disk that copies on write, such a write raises SIGBUS. LMDB puts
-/// the lock file beside the path that it is given, so it is given a link in a folder in `/dev/shm`. Without `/dev/shm`
-/// the lock file is beside the store, with the suffix `-lock`.
+/// Every read writes to the mapped lock file. On a full copy-on-write file system, such a write raises SIGBUS. LMDB
+/// puts the lock file beside the path that it is given, so it is given a symlink in a directory in `/dev/shm`. Without
+/// `/dev/shm` the lock file is beside the store, with the suffix `-lock`.
 ///
-/// The folder is locked while it is in use. A later opening removes the folders of processes that have ended.
+/// The directory is locked while it is in use. Opening a store removes the directories of processes that have exited.
 final class LMDBFiles {
     private static let memory = "/dev/shm"
     private static let directoryName = "martlet-readers"
@@ -31,10 +31,11 @@ final class LMDBFiles {
         if descriptor >= 0 { _ = martlet_close(descriptor) }
     }
 
-    /// Like `mdb_env_open`.
+    /// Calls `mdb_env_open`, with the lock file in memory if possible. Returns LMDB's result.
     static func open(_ environment: OpaquePointer, path: String, flags: UInt32) -> Int32 {
         let files = LMDBFiles(path: path, hasLockFile: flags & UInt32(MDB_NOLOCK) == 0)
         mdb_env_set_userctx(environment, Unmanaged.passRetained(files).toOpaque())
+
         guard let folder = files.folder, let target = absolute(path), symlink(target, folder + "/db") == 0 else {
             return mdb_env_open(environment, path, flags, 0o600)
         }
@@ -43,7 +44,7 @@ final class LMDBFiles {
         return mdb_env_open(environment, link, flags, 0o600)
     }
 
-    /// Like `mdb_env_close`.
+    /// Calls `mdb_env_close`, and removes the directory that `open` created for the lock file.
     static func close(_ environment: OpaquePointer) {
         let context = mdb_env_get_userctx(environment)
         mdb_env_close(environment)
@@ -58,8 +59,10 @@ final class LMDBFiles {
 
     private static func makeDirectory() -> String? {
         removeStaleDirectories()
+
         var room: UInt64 = 0
         guard martlet_free_bytes(memory, &room) == 0, room >= freeBytesMin else { return nil }
+
         var template = Array("\(memory)/\(directoryName)-XXXXXX".utf8CString)
         return template.withUnsafeMutableBufferPointer { name in
             name.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
@@ -76,6 +79,7 @@ final class LMDBFiles {
                     context.assumingMemoryBound(to: [String].self).pointee.append(String(cString: name))
                 }, pointer)
         }
+
         for name in names where name.hasPrefix(directoryName + "-") {
             let place = memory + "/" + name
             var about = stat()
@@ -83,6 +87,7 @@ final class LMDBFiles {
             guard lstat(place, &about) == 0, about.st_uid == geteuid(), access(place + "/db-lock", F_OK) == 0 else {
                 continue
             }
+
             let held = lock(place)
             guard held >= 0 else { continue }
             remove(place)
@@ -95,7 +100,7 @@ final class LMDBFiles {
         rmdir(place)
     }
 
-    /// Returns the descriptor that holds the lock of a folder; -1 if it cannot be locked.
+    /// Locks a directory. Returns the descriptor that holds the lock, or -1 if the directory cannot be locked.
     private static func lock(_ place: String) -> Int32 {
         let descriptor = martlet_open(place, Int32(MARTLET_OPEN_DIRECTORY))
         guard descriptor >= 0 else { return -1 }

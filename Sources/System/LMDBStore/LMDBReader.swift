@@ -14,6 +14,7 @@ final class LMDBReader: BackendReader {
 
     init(_ backend: LMDBBackend) throws(StoreError) {
         FileAccessCheck.check()
+
         var transaction: OpaquePointer?
         try LMDBError.check(
             mdb_txn_begin(backend.environment, nil, UInt32(MDB_RDONLY), &transaction), "mdb_txn_begin of a reader")
@@ -22,6 +23,7 @@ final class LMDBReader: BackendReader {
             throw error
         }
         mdb_txn_reset(transaction)
+
         self.backend = backend
         self.transaction = transaction
         pages = backend.pages
@@ -36,6 +38,7 @@ final class LMDBReader: BackendReader {
         invariant(!isOpen, "an image is open")
         FileAccessCheck.check()
         if !backend.isOpen { throw .closed }
+
         try LMDBError.check(mdb_txn_renew(transaction), "mdb_txn_renew")
         let code = cursor.renew(transaction)
         if code != 0 {
@@ -60,12 +63,14 @@ final class LMDBReader: BackendReader {
     private func read(_ operation: MDB_cursor_op, _ revision: Revision) throws(StoreError) -> StoredRecord? {
         invariant(isOpen, "a read without an image")
         FileAccessCheck.check()
+
         do throws(StoreError) {
             let isGuarded = pages.isPending
             if _slowPath(isGuarded) {
                 let start = operation == MDB_NEXT ? position : revision
                 try pages.admit(start, isScan: operation != MDB_SET_KEY, listed: countListed)
             }
+
             guard let row = try cursor.move(operation, revision) else { return nil }
             if _slowPath(isGuarded) { position = row.revision }
             return try StoredValue.decode(row.revision, row.value)
@@ -75,8 +80,10 @@ final class LMDBReader: BackendReader {
     func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) throws(StoreError) {
         invariant(isOpen, "a read without an image")
         guard let table = backend.catalogTable else { return }
+
         let blocks = try LMDBCursor(transaction, table)
         defer { blocks.close() }
+
         var row = try blocks.move(MDB_SET_RANGE, revision)
         while let (last, value) = row, body(CatalogBlock(last: last, bytes: value.bytes)) {
             row = try blocks.move(MDB_NEXT)
@@ -105,11 +112,13 @@ final class LMDBReader: BackendReader {
 
     func meta(_ key: Bytes) throws(StoreError) -> Bytes? {
         invariant(isOpen, "a read without an image")
+
         var value = MDB_val()
         let code = key.withUnsafeBytes { bytes in
             var key = MDB_val(mv_size: bytes.count, mv_data: UnsafeMutableRawPointer(mutating: bytes.baseAddress))
             return mdb_get(transaction, backend.meta, &key, &value)
         }
+
         if code == MDB_NOTFOUND { return nil }
         if code != 0 { throw failure(code, "reading meta entry \(key)") }
         return try decode(key, value)
@@ -117,9 +126,11 @@ final class LMDBReader: BackendReader {
 
     func allMeta() throws(StoreError) -> [(key: Bytes, value: Bytes)] {
         invariant(isOpen, "a read without an image")
+
         var opened: OpaquePointer?
         try LMDBError.check(mdb_cursor_open(transaction, backend.meta, &opened), "mdb_cursor_open of the meta table")
         defer { mdb_cursor_close(opened) }
+
         var result: [(key: Bytes, value: Bytes)] = []
         var key = MDB_val()
         var value = MDB_val()
@@ -129,6 +140,7 @@ final class LMDBReader: BackendReader {
             result.append((name, try decode(name, value)))
             code = mdb_cursor_get(opened, &key, &value, MDB_NEXT)
         }
+
         if code != MDB_NOTFOUND { throw failure(code, "reading the meta table") }
         return result
     }

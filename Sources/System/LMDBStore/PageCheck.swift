@@ -2,8 +2,8 @@ import DequeModule
 import MartletMVCC
 import MartletPrimitives
 
-/// Checks the structure of an LMDB file before LMDB opens it. LMDB trusts the contents of pages: a damaged page can end
-/// the process by an assertion or a signal, or lead to wrong data.
+/// Checks the structure of an LMDB file before LMDB opens it. LMDB trusts the contents of pages: a damaged page can
+/// crash the process by an assertion or a signal, or lead to wrong data.
 ///
 /// The check walks every tree of the newest root once. For each page it checks the number and the kind, that the nodes
 /// lie within the page, that the keys ascend and lie within the bounds of the parent page, and the number of entries.
@@ -101,7 +101,8 @@ struct PageCheck {
         self.map = map
         self.defers = defers
         file = map.bytes
-        // The other pages lie between those of records, so reading ahead would fetch much of the file.
+
+        // The pages that are checked now lie between the deferred ones, so reading ahead would fetch much of the file.
         map.setReadAhead(!defers)
         try run()
         map.setReadAhead(true)
@@ -112,15 +113,20 @@ struct PageCheck {
         pageCount = Int(clamping: file.loadUnaligned(fromByteOffset: root + 120, as: UInt64.self)) &+ 1
         // The file may be shorter than this number of pages: free pages at its end may never have been written.
         guard pageCount >= 2, pageCount <= 1 << 40 else { throw Damage(detail: "\(pageCount) pages", offset: root) }
+
         owned = Array(repeating: 0, count: min(pageCount, file.count / pageBytes) / 64 + 1)
         try markUsed(0, 2, offset: 0)
+
         let main = table(at: root + 72)
         try walk(main, .tables, offset: root)
         guard tables.isEmpty || tables.contains(where: { $0.content == .revisions }) else {
             throw Damage(detail: "the table of revisions is missing", offset: root)
         }
+
         for (table, content, offset) in tables where content != .catalog { try walk(table, content, offset: offset) }
         try walk(table(at: root + 24), .freePages, offset: root)
+
+        // The catalog comes last, because its damage is tolerated and must not make another table look damaged.
         for (table, content, offset) in tables where content == .catalog {
             let before = owned
             do throws(Damage) { try walk(table, content, offset: offset) } catch {
@@ -144,23 +150,27 @@ struct PageCheck {
         guard index < regions.count else { return lastEntries }
         let region = regions[index]
         if let entries = region.entries { return entries }
+
         let size = RevisionKey.byteCount
         let bounds = UnsafeMutableRawPointer.allocate(byteCount: 2 * size, alignment: 8)
         defer { bounds.deallocate() }
         RevisionKey.write(index > 0 ? regions[index - 1].end : Revision(main: 0), to: bounds)
         RevisionKey.write(region.end, to: bounds + size)
+
         let entries = try walk(
             region.page, level: 2, .revisions, from: UnsafeRawBufferPointer(start: bounds, count: size),
             to: UnsafeRawBufferPointer(start: bounds + size, count: size), parent: region.parent)
         regions[index].entries = entries
         checkedRegions += 1
+
+        // The table's number of entries can be compared only when all its regions have been counted.
         if checkedRegions == regions.count, let (table, _, offset) = tables.first(where: { $0.content == .revisions }) {
             try checkCount(regions.reduce(lastEntries) { $0 + ($1.entries ?? 0) }, of: table, offset: offset)
         }
         return entries
     }
 
-    /// Checks the first pages of up to `count` large values. LMDB trusts their heads when it frees them.
+    /// Checks the first pages of up to `count` large values. LMDB trusts their headers when it frees them.
     mutating func checkLargeValues(_ count: Int) throws(Damage) {
         for _ in 0..<min(count, largeValues.count) {
             let pages = largeValues.removeFirst()
@@ -184,6 +194,7 @@ struct PageCheck {
             else { continue }
             let child = isLeaf ? node.value.loadUnaligned(as: UInt64.self) : node.child
             guard child < file.count / pageBytes else { continue }
+
             let start = Int(child) * pageBytes
             if start != run.upperBound { map.prefetch(run) }
             run = (start == run.upperBound ? run.lowerBound : start)..<start + pageBytes
@@ -197,11 +208,13 @@ struct PageCheck {
     private mutating func newestRoot() throws(Damage) -> Int {
         guard file.count >= 160 else { throw Damage(detail: "the file has \(file.count) bytes", offset: 0) }
         try checkReadable(0..<160)
+
         pageBytes = Int(file.loadUnaligned(fromByteOffset: Layout.pageHeadBytes + 24, as: UInt32.self))
         guard pageBytes >= 512, pageBytes <= 65536, pageBytes & (pageBytes - 1) == 0, file.count >= 2 * pageBytes else {
             throw Damage(detail: "the first root is unreadable", offset: 0)
         }
         try checkReadable(0..<2 * pageBytes)
+
         var newest = (commit: UInt64(0), offset: 0)
         for page in 0..<2 {
             let offset = page * pageBytes
@@ -212,6 +225,7 @@ struct PageCheck {
                 file.loadUnaligned(fromByteOffset: content + 4, as: UInt32.self) == Layout.formatVersion,
                 Int(file.loadUnaligned(fromByteOffset: content + 24, as: UInt32.self)) == pageBytes
             else { throw Damage(detail: "root \(page) is unreadable", offset: offset) }
+
             let commit = file.loadUnaligned(fromByteOffset: content + 128, as: UInt64.self)
             if page == 0 || commit > newest.commit { newest = (commit, content) }
         }
@@ -227,8 +241,8 @@ struct PageCheck {
         throw Damage(detail: "the disk cannot read a block", offset: blocks[next])
     }
 
-    /// Marks pages as used. Throws if one of them is used already, is not in the file, or cannot be read. Nothing reads a
-    /// free page.
+    /// Marks pages as used. Throws if one of them is used already, is not in the file, or cannot be read. A free page
+    /// may be unreadable, because nothing reads it.
     private mutating func markUsed(_ first: UInt64, _ count: Int, offset: Int, isFree: Bool = false) throws(Damage) {
         let (end, isOver) = first.addingReportingOverflow(UInt64(count))
         guard !isOver, end <= UInt64(pageCount) else {
@@ -238,6 +252,7 @@ struct PageCheck {
             throw Damage(detail: "page \(end - 1) is missing: the file ends at \(file.count)", offset: file.count)
         }
         if !isFree, !map.unreadableBlocks.isEmpty { try checkReadable(Int(first) * pageBytes..<Int(end) * pageBytes) }
+
         for page in Int(first)..<Int(end) {
             guard owned[page / 64] & 1 << UInt64(page % 64) == 0 else {
                 throw Damage(detail: "page \(page) is used twice", offset: offset)
@@ -251,6 +266,7 @@ struct PageCheck {
         let isKnown =
             if case .freePages = content { table.flags & Layout.hasNumbers != 0 } else { table.flags == 0 }
         guard isKnown else { throw Damage(detail: "a table is of an unknown kind", offset: offset) }
+
         guard table.root != Table.noRoot else {
             guard table.entries == 0 else { throw Damage(detail: "a table has lost its pages", offset: offset) }
             return
@@ -258,6 +274,7 @@ struct PageCheck {
         guard table.depth > 0, table.depth <= Layout.depthMax else {
             throw Damage(detail: "a table has \(table.depth) levels", offset: offset)
         }
+
         let entries = try walk(table.root, level: table.depth, content, from: nil, to: nil, parent: offset)
         if content == .revisions { lastEntries = entries }
         if content != .revisions || regions.isEmpty { try checkCount(entries, of: table, offset: offset) }
@@ -285,21 +302,26 @@ struct PageCheck {
         guard page.loadUnaligned(as: UInt64.self) == number,
             page.loadUnaligned(fromByteOffset: 10, as: UInt16.self) == kind
         else { throw Damage(detail: "page \(number) is not what was written there", offset: offset) }
+
+        // The offsets of the nodes end at `lower`, and the nodes themselves begin at `upper`.
         let lower = Int(page.loadUnaligned(fromByteOffset: 12, as: UInt16.self))
         let upper = Int(page.loadUnaligned(fromByteOffset: 14, as: UInt16.self))
         let count = (lower - Layout.pageHeadBytes) / 2
         guard lower >= Layout.pageHeadBytes, lower % 2 == 0, lower <= upper, upper <= pageBytes, count > 0 else {
             throw Damage(detail: "page \(number) has an impossible size", offset: offset)
         }
+
         if defers, content != .revisions || level == 2 {
             prefetchChildren(of: page, count: count, upper: upper, isLeaf: level == 1)
         }
+
         var previous = from
         var entries = 0
         var room = pageBytes - upper
         for position in 0..<count {
             let node = try Self.node(page, position, upper: upper, isLeaf: level == 1, offset: offset)
             room -= node.extent
+
             // The first key of a branch page is not used: its child has all keys before the second one.
             if level == 1 || position > 0 {
                 let step = previous.map { order($0, node.key, content) } ?? -1
@@ -309,6 +331,7 @@ struct PageCheck {
                 else { throw Damage(detail: "the keys of page \(number) are out of order", offset: offset) }
                 previous = node.key
             }
+
             if level == 1 {
                 entries += 1
                 try check(node, content, offset: offset)
@@ -325,6 +348,7 @@ struct PageCheck {
                     parent: offset)
             }
         }
+
         guard room >= 0 else { throw Damage(detail: "the entries of page \(number) overlap", offset: offset) }
         return entries
     }
@@ -352,6 +376,7 @@ struct PageCheck {
         guard start >= upper, start + Layout.nodeHeadBytes <= page.count else {
             throw Damage(detail: "entry \(position) is not within its page", offset: offset)
         }
+
         let word = page.loadUnaligned(fromByteOffset: start, as: UInt32.self)
         let flags = page.loadUnaligned(fromByteOffset: start + 4, as: UInt16.self)
         let keyStart = start + Layout.nodeHeadBytes
@@ -361,6 +386,7 @@ struct PageCheck {
         guard end <= page.count, !isLeaf || flags & ~(Layout.isBigData | Layout.isTable) == 0 else {
             throw Damage(detail: "entry \(position) is not within its page", offset: offset)
         }
+
         return Node(
             flags: isLeaf ? flags : 0, key: UnsafeRawBufferPointer(rebasing: page[keyStart..<keyEnd]),
             valueBytes: Int(word), value: UnsafeRawBufferPointer(rebasing: page[keyEnd..<end]),
@@ -371,6 +397,7 @@ struct PageCheck {
     private mutating func check(_ node: Node, _ content: Content, offset: Int) throws(Damage) {
         var value = node.value
         if node.flags & Layout.isBigData != 0 { value = try overflow(node, content, offset: offset) }
+
         switch content {
         case .revisions, .catalog, .other:
             guard content == .other || node.key.count == RevisionKey.byteCount else {
@@ -399,14 +426,16 @@ struct PageCheck {
         guard first < UInt64(file.count / pageBytes) else {
             throw Damage(detail: "it names page \(first), which is missing", offset: offset)
         }
+
         try markUsed(first, needed, offset: offset)
         let pages = Int(first)..<Int(first) + needed
         if defers, content == .revisions { largeValues.append(pages) } else { try checkOverflowHead(pages) }
+
         let start = pages.lowerBound * pageBytes + Layout.pageHeadBytes
         return UnsafeRawBufferPointer(rebasing: file[start..<start + node.valueBytes])
     }
 
-    /// Checks the first of the pages that a value needs. Its head has the number of pages. That may be more than
+    /// Checks the first of the pages that a value needs. Its header contains the number of pages. That may be more than
     /// necessary: LMDB keeps pages when a value shrinks.
     private mutating func checkOverflowHead(_ pages: Range<Int>) throws(Damage) {
         let start = pages.lowerBound * pageBytes
@@ -414,6 +443,7 @@ struct PageCheck {
         guard file.loadUnaligned(fromByteOffset: start, as: UInt64.self) == pages.lowerBound,
             file.loadUnaligned(fromByteOffset: start + 10, as: UInt16.self) == Layout.overflow, count >= pages.count
         else { throw Damage(detail: "page \(pages.lowerBound) is not what was written there", offset: start) }
+
         try markUsed(UInt64(pages.upperBound), count - pages.count, offset: start)
     }
 
@@ -423,6 +453,7 @@ struct PageCheck {
         guard count >= 0, count < list.count / 8 else {
             throw Damage(detail: "a list of free pages is unreadable", offset: offset)
         }
+
         var previous = UInt64(pageCount)
         for position in 0..<count {
             let page = list.loadUnaligned(fromByteOffset: 8 * (position + 1), as: UInt64.self)
@@ -430,6 +461,7 @@ struct PageCheck {
                 throw Damage(detail: "a list of free pages is out of order", offset: offset)
             }
             previous = page
+
             // Free pages after the end of the file were never written.
             if page < UInt64(file.count / pageBytes) { try markUsed(page, 1, offset: offset, isFree: true) }
         }
@@ -442,6 +474,7 @@ struct PageCheck {
             let (a, b) = (a.loadUnaligned(as: UInt64.self), b.loadUnaligned(as: UInt64.self))
             return a < b ? -1 : a == b ? 0 : 1
         }
+
         let result = compareBytes(a, b)
         return result != 0 ? result : a.count - b.count
     }

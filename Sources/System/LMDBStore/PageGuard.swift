@@ -9,16 +9,17 @@ import Synchronization
 /// *regions* of about 170 leaves. The first reader of a region checks it, which takes about 0.1 ms.
 ///
 /// Nothing is written before all regions are checked: a damaged list of free pages could name a page that is in use.
-/// Removals and the release of disk space also need the heads of large values, and call `finish`.
+/// Removals and the release of disk space also need the headers of large values, and call `finish`.
 ///
-/// Any thread.
+/// Any thread may use the guard.
 final class PageGuard: @unchecked Sendable {
     // `lock` protects `check` and `failure`. The rest is constant or atomic.
     private final class Region: Sendable {
         let isChecked = Atomic(false)
     }
 
-    /// A check that defers still looks for unreadable blocks in a file up to this size. In a larger one they raise SIGBUS.
+    /// A deferred check still looks for unreadable blocks in a file up to this size. In a larger file, such a block
+    /// raises SIGBUS when it is read.
     private static let probedBytesMax = 32 << 20
 
     private let path: String
@@ -51,13 +52,15 @@ final class PageGuard: @unchecked Sendable {
         {
             do throws(PageCheck.Damage) { check = try PageCheck(file, defers: defers) } catch { throw error.in(path) }
         }
+
         self.path = path
         self.check = check
         catalogDamage = check?.catalogDamage?.text
         lacksCatalog = check?.lacksCatalog ?? false
         starts = [Revision(main: .min)] + (check?.regions.map(\.end) ?? [])
         regions = starts.map { _ in Region() }
-        // Adding the catalog's table is a write.
+
+        // A file without a catalog is checked at once, because adding the catalog's table is a write.
         if !defers || check == nil || lacksCatalog { try finish() }
     }
 
@@ -81,8 +84,9 @@ final class PageGuard: @unchecked Sendable {
             if let found = try checkRegion(index), found != expected { try checkAllRegions() }
             regions[index].isChecked.store(true, ordering: .releasing)
         }
-        // Only removals need the heads of large values. Each scan step checks two of them, so that `finish` has little
-        // left to do.
+
+        // Only removals need the headers of large values. Each scan step checks two of them, so that `finish` has
+        // little left to do.
         guard isScan else { return }
         _ = try lock.withLockIfAvailable { (_) throws(StoreError) in
             try run { (check) throws(PageCheck.Damage) in try check.checkLargeValues(2) }
@@ -107,7 +111,7 @@ final class PageGuard: @unchecked Sendable {
         areRegionsChecked.store(true, ordering: .releasing)
     }
 
-    /// Returns the number of records in the region; nil if the whole check had ended before.
+    /// Returns the number of records in the region; nil if the whole check has already finished.
     private func checkRegion(_ index: Int) throws(StoreError) -> Int? {
         var count: Int?
         try lock.withLock { (_) throws(StoreError) in
@@ -116,7 +120,7 @@ final class PageGuard: @unchecked Sendable {
         return count
     }
 
-    /// Runs a part of the check, unless it has ended. The lock must be held.
+    /// Runs a part of the check, unless the check has finished. The lock must be held.
     private func run(_ part: (inout PageCheck) throws(PageCheck.Damage) -> Void) throws(StoreError) {
         if var running = check.take() {
             do throws(PageCheck.Damage) {
@@ -124,6 +128,7 @@ final class PageGuard: @unchecked Sendable {
                 if !running.isComplete { check = running }
             } catch { failure = error.in(path) }
         }
+
         if let failure { throw failure }
         if check == nil { isFinished.store(true, ordering: .releasing) }
     }
@@ -132,7 +137,7 @@ final class PageGuard: @unchecked Sendable {
 /// A read-only memory map of a file, covering the file's length at the time of mapping.
 final class MappedFile {
     let bytes: UnsafeRawBufferPointer
-    /// The offsets of the blocks that the disk cannot read, ascending. Touching one would end the process.
+    /// The offsets of the blocks that the disk cannot read, ascending. Touching one would raise SIGBUS.
     let unreadableBlocks: [Int]
 
     /// Returns nil if the file is missing or empty.
@@ -145,13 +150,16 @@ final class MappedFile {
             throw .system(code: errno, operation: "open \(path)")
         }
         defer { close(descriptor) }
+
         var about = stat()
         guard fstat(descriptor, &about) == 0 else { throw .system(code: errno, operation: "stat \(path)") }
         if about.st_size == 0 { return nil }
+
         if rereadsDisk { _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED) }
         unreadableBlocks =
             about.st_size <= probedBytesMax
             ? BlockReader(borrowing: descriptor).unreadableBlocks(fileBytes: Int(about.st_size)) : []
+
         let map = mmap(nil, Int(about.st_size), PROT_READ, MAP_SHARED, descriptor, 0)
         guard let map, map != MAP_FAILED else { throw .system(code: errno, operation: "mapping \(path)") }
         bytes = UnsafeRawBufferPointer(start: map, count: Int(about.st_size))
@@ -168,7 +176,8 @@ final class MappedFile {
     @discardableResult
     func prefetch(_ range: Range<Int>) -> Bool {
         guard !range.isEmpty else { return true }
-        // The address must begin one of the kernel's pages, which can be larger than the file's.
+
+        // The address must be aligned to the kernel's pages, which can be larger than the file's.
         let start = range.lowerBound - range.lowerBound % sysconf(Int32(_SC_PAGESIZE))
         return madvise(base + start, range.upperBound - start, MADV_WILLNEED) == 0
     }

@@ -9,7 +9,7 @@ struct SalvagePages {
     /// A node of a leaf.
     struct Row {
         let key: Bytes
-        /// The place of the value in the file.
+        /// The range of the value in the file.
         let place: Range<Int>
         let isTable: Bool
 
@@ -27,6 +27,8 @@ struct SalvagePages {
     init(fileBytes: Int, read: @escaping (Range<Int>) throws -> Bytes) throws {
         self.fileBytes = fileBytes
         self.read = read
+
+        // The first root may be damaged, so the page size is found by trying where the second root would be.
         for size in Self.pageSizes where roots.isEmpty {
             roots = try [0, size].map { try read($0 + Layout.pageHeadBytes..<$0 + 160) }.filter { root in
                 root.count == 144 && root.number(at: 0) == Layout.magic && root.number(at: 4) == Layout.formatVersion
@@ -34,10 +36,11 @@ struct SalvagePages {
             }
             if !roots.isEmpty { pageBytes = size }
         }
+
         roots.sort { $0.number(at: 128) as UInt64 > $1.number(at: 128) }
     }
 
-    /// The tables that list the other tables, that of the newest commit first.
+    /// The main table of each intact root, the newest first. A main table lists the other tables.
     func mainTables() -> [PageCheck.Table] {
         roots.map { $0.withUnsafeBytes { PageCheck.Table(UnsafeRawBufferPointer(rebasing: $0[72...])) } }
     }
@@ -55,6 +58,7 @@ struct SalvagePages {
     /// Passes the rows of a table to `visit` in order, and nil for each part that cannot be read.
     func walk(_ table: PageCheck.Table?, _ visit: (Row?) throws -> Void) throws {
         guard let table else { return try visit(nil) }
+
         // Nil stands for a damaged node.
         var waiting: [UInt64?] = table.root == PageCheck.Table.noRoot ? [] : [table.root]
         var seen = Set<UInt64>()
@@ -81,11 +85,13 @@ struct SalvagePages {
         let offset = Int(number) * pageBytes
         let bytes = try read(offset..<offset + pageBytes)
         guard bytes.count == pageBytes else { return nil }
+
         let kind: UInt16 = bytes.number(at: 10)
         let lower = Int(bytes.number(at: 12) as UInt16)
         guard kind == Layout.leaf || kind == Layout.branch, lower > Layout.pageHeadBytes, lower <= pageBytes else {
             return nil
         }
+
         return bytes.withUnsafeBytes { page in
             let nodes = (0..<(lower - Layout.pageHeadBytes) / 2).map {
                 try? PageCheck.node(page, $0, upper: lower, isLeaf: kind == Layout.leaf, offset: offset)
@@ -97,12 +103,14 @@ struct SalvagePages {
 
     private func row(_ node: PageCheck.Node, in page: UnsafeRawBufferPointer, at offset: Int) -> Row? {
         guard let base = page.baseAddress, let value = node.value.baseAddress else { return nil }
+
         var start = offset + (value - base)
         if node.flags & Layout.isBigData != 0 {
             let first = value.loadUnaligned(as: UInt64.self)
             guard first < fileBytes / pageBytes else { return nil }
             start = Int(first) * pageBytes + Layout.pageHeadBytes
         }
+
         guard node.valueBytes <= fileBytes - start else { return nil }
         return Row(
             key: Bytes(copying: node.key), place: start..<start + node.valueBytes, isTable: node.flags == Layout.isTable

@@ -7,6 +7,7 @@ package enum ProcessArguments {
     package static var bytes: [[UInt8]] {
         (0..<martlet_argument_count()).compactMap { index in
             guard var rest = martlet_argument(index) else { return nil }
+
             var bytes: [UInt8] = []
             while rest.pointee != 0 {
                 bytes.append(UInt8(bitPattern: rest.pointee))

@@ -7,13 +7,14 @@ extension SystemFileSystem {
         var about = stat()
         if path.isEmpty { return }
         guard stat(path, &about) != 0, errno == ENOENT else { return try createDirectory(path) }
+
         let parent = path.dropLast().lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
         try createDirectoryAndParents(parent)
         try createDirectory(path)
         try syncDirectory(parent.isEmpty ? "/" : parent)
     }
 
-    /// Returns whether a directory, or a link to one, has this path.
+    /// Returns whether a directory, or a symlink to one, has this path.
     package func isDirectory(_ path: String) throws(IOError) -> Bool {
         var about = stat()
         if stat(path, &about) == 0 { return about.st_mode & S_IFMT == S_IFDIR }
@@ -21,9 +22,9 @@ extension SystemFileSystem {
         throw IOError(.exists, path, errno: errno)
     }
 
-    /// Removes a file or a directory with all its files, as far as possible. Does not follow links.
+    /// Removes a file or a directory with all its files, as far as possible. Does not follow symlinks.
     package func removeTree(_ path: String) {
-        // Removes a file, a link or an empty directory.
+        // One call removes a file, a symlink or an empty directory. Only a directory with contents needs more.
         guard Glibc.remove(path) != 0, errno == ENOTEMPTY || errno == EEXIST else { return }
         for name in (try? list(path)) ?? [] { removeTree(path + "/" + name) }
         rmdir(path)

@@ -3,7 +3,11 @@ package import MartletIOInterfaces
 internal import MartletPrimitives
 internal import Synchronization
 
-/// The operating system's files (POSIX). Any thread.
+/// The operating system's files (POSIX).
+///
+/// This module implements the protocols of `IOInterfaces` with system calls, so that the core can run on a real disk
+/// and a real clock. The file system has no state, and any thread may use it. An open file has no lock, and belongs to
+/// one thread at a time. Errors are values of `IOError`, which name the operation, the path and `errno`.
 package struct SystemFileSystem: FileSystem {
     package init() {}
 
@@ -21,6 +25,7 @@ package struct SystemFileSystem: FileSystem {
                     context.assumingMemoryBound(to: [String].self).pointee.append(String(cString: name))
                 }, pointer)
         }
+
         try check(result, .list, path)
         return names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
@@ -33,6 +38,7 @@ package struct SystemFileSystem: FileSystem {
             case .create: (MARTLET_OPEN_CREATE, .create)
             case .createExclusive: (MARTLET_OPEN_CREATE_EXCLUSIVE, .create)
             }
+
         let descriptor = martlet_open(path, Int32(flags))
         try check(descriptor, operation, path)
         return SystemFile(path: path, descriptor: descriptor)
@@ -68,12 +74,14 @@ package struct SystemFileSystem: FileSystem {
         let descriptor = martlet_open(path, Int32(MARTLET_OPEN_CREATE))
         try check(descriptor, .lock, path)
         let file = SystemFile(path: path, descriptor: descriptor)
+
         let result = martlet_lock(descriptor)
         if result == -martlet_ewouldblock() {
             throw IOError(
                 .lock, path, errno: -result, detail: "another process\(holder(file)) uses this data directory")
         }
         try check(result, .lock, path)
+
         // The process ID is only for the message above. The lock does not depend on it, and works on a full disk.
         let id = Bytes(utf8: "\(martlet_process_id())\n")
         try? file.truncate(0)
@@ -100,7 +108,7 @@ private func check(_ result: Int32, _ operation: IOError.Operation, _ path: Stri
     if result < 0 { throw IOError(operation, path, errno: -result) }
 }
 
-/// An open file descriptor. It is closed with the object at the latest.
+/// An open file descriptor. If nobody calls `close()`, it is closed when the object is released.
 final class SystemFile: File {
     var path: String
     private var descriptor: Int32
@@ -120,6 +128,7 @@ final class SystemFile: File {
         guard let base = buffer.baseAddress else { return 0 }
         let count = (readsDevice ? martlet_read_device : martlet_read)(descriptor, base, buffer.count, Int64(offset))
         if count >= 0 { return Int(count) }
+
         var error = IOError(.read, path, errno: Int32(-count), offset: offset)
         error.isDamage = martlet_is_damage(error.errno) != 0
         throw error
@@ -132,7 +141,7 @@ final class SystemFile: File {
     }
 
     func preallocate(_ size: Int) throws(IOError) {
-        // With copy on write, reserved space lasts for only one write of each block.
+        // Copy-on-write is turned off for a new file, because reserved space would last for only one write of a block.
         if martlet_descriptor_size(descriptor) == 0 { martlet_overwrite_in_place(descriptor) }
         // posix_fallocate refuses a length of 0.
         if size > 0 { try check(martlet_preallocate(descriptor, Int64(size)), .preallocate, path) }

@@ -5,7 +5,7 @@ package import MartletIOInterfaces
 package final class TemporaryDirectory: Sendable {
     package let path: String
 
-    /// Makes the directory in `parent`, or in the system's directory for temporary files.
+    /// Creates the directory in `parent`, or in the system's directory for temporary files.
     ///
     /// - Parameter name: the beginning of the directory's name.
     package init(_ name: String = "martlet", in parent: String? = nil) throws(IOError) {
