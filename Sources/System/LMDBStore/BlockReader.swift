@@ -6,7 +6,7 @@ import MartletPrimitives
 final class BlockReader {
     /// Unreadable parts of a file are reported in blocks of this size.
     static let blockBytes = 4096
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     private let descriptor: Int32
     private let readsDevice: Bool
@@ -22,10 +22,12 @@ final class BlockReader {
         descriptor = martlet_open(path, Int32(MARTLET_OPEN_DEVICE))
         readsDevice = true
 
+        guard descriptor >= 0 else { return nil }
+
         var byte: UInt8 = 0
-        guard descriptor >= 0, case let result = martlet_read_device(descriptor, &byte, 1, 0),
-            result >= 0 || martlet_is_damage(Int32(-result)) != 0
-        else { return nil }
+        let result = martlet_read_device(descriptor, &byte, 1, 0)
+        let supportsDirectReads = result >= 0 || martlet_is_damage(Int32(-result)) != 0
+        guard supportsDirectReads else { return nil }
     }
 
     deinit { if readsDevice, descriptor >= 0 { _ = martlet_close(descriptor) } }
@@ -43,7 +45,7 @@ final class BlockReader {
 
     /// The offsets of the blocks that the disk cannot read, ascending.
     func unreadableBlocks(fileBytes: Int) -> [Int] {
-        let buffer = UnsafeMutableRawPointer.allocate(byteCount: min(Self.pieceBytes, fileBytes), alignment: 16)
+        let buffer = UnsafeMutableRawPointer.allocate(byteCount: min(Self.chunkBytes, fileBytes), alignment: 16)
         defer { buffer.deallocate() }
 
         func fails(_ range: Range<Int>) -> Bool {
@@ -52,7 +54,7 @@ final class BlockReader {
         }
 
         // Chunks that are holes are skipped. Only a chunk that fails is read again block by block.
-        return Self.blocks(of: 0..<fileBytes, bytes: Self.pieceBytes)
+        return Self.blocks(of: 0..<fileBytes, bytes: Self.chunkBytes)
             .filter { martlet_next_data(descriptor, Int64($0.lowerBound)) < $0.upperBound && fails($0) }
             .flatMap { Self.blocks(of: $0).filter(fails).map(\.lowerBound) }
     }

@@ -13,8 +13,8 @@ enum EmptyLMDBFile {
     /// size itself.
     static func create(path: String, pageBytes: Int) throws(StoreError) {
         guard pageBytes != min(sysconf(Int32(_SC_PAGESIZE)), pageBytesMax) else { return }
-        var about = stat()
-        if stat(path, &about) == 0, about.st_size > 0 { return }
+        var status = stat()
+        if stat(path, &status) == 0, status.st_size > 0 { return }
 
         let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LMDBError.make(errno, "creating \(path)") }
@@ -35,7 +35,9 @@ enum EmptyLMDBFile {
         typealias Layout = PageCheck.Layout
         var page = [UInt8](repeating: 0, count: pageBytes)
         page.withUnsafeMutableBytes { page in
-            let (content, tables) = (Layout.pageHeadBytes, Layout.pageHeadBytes + 24)
+            let content = Layout.pageHeadBytes
+            let tables = content + 24
+
             page.storeBytes(of: number, as: UInt64.self)
             page.storeBytes(of: Layout.meta, toByteOffset: 10, as: UInt16.self)
             page.storeBytes(of: Layout.magic, toByteOffset: content, as: UInt32.self)

@@ -109,8 +109,8 @@ extension LMDBBackend {
         guard count >= 0, count < value.mv_size / wordBytes else { throw damagedList(record, "\(count) pages") }
 
         var previous = pages.limit
-        for place in 0..<count {
-            let page = base.loadUnaligned(fromByteOffset: (place + 1) * wordBytes, as: Int.self)
+        for position in 0..<count {
+            let page = base.loadUnaligned(fromByteOffset: (position + 1) * wordBytes, as: Int.self)
             // The first two pages are the roots.
             guard page < previous, page >= 2, pages.insert(page) else { throw damagedList(record, "page \(page)") }
             previous = page
@@ -168,7 +168,10 @@ extension LMDBBackend {
         }
 
         if let next = pass.nextRecord {
-            (pass.firstRecord, pass.nextRecord, pass.nextPage, pass.snapshot) = (next, nil, 0, nil)
+            pass.firstRecord = next
+            pass.nextRecord = nil
+            pass.nextPage = 0
+            pass.snapshot = nil
             return
         }
 
@@ -196,8 +199,9 @@ extension LMDBBackend {
             pass.failure = SpaceRelease.Failure(
                 words: LMDBError.text(-code), isUnsupported: [EOPNOTSUPP, ENOSYS, ENODEV].contains(-code))
             pass.isFinished = true
+        } else {
+            pass.releasedBytes += end - start
         }
-        pass.releasedBytes += code < 0 ? 0 : end - start
         return end
     }
 

@@ -74,7 +74,8 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         // The store also works without its catalog. `obstacle` is the reason why the catalog cannot be used.
         var obstacle = pages.catalogDamage.map { "its pages are damaged: \($0)" }
         var tables: [MDB_dbi] = []
-        if obstacle == nil, options.addsCatalog || !pages.lacksCatalog {
+        let wantsCatalog = options.addsCatalog || !pages.lacksCatalog
+        if obstacle == nil, wantsCatalog {
             // The file of an earlier version must open on a full disk, too.
             do throws(StoreError) {
                 tables = try Self.openTables(["revisions", "meta", "catalog"], environment, options)
@@ -87,7 +88,9 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         self.path = path
         self.environment = environment
         self.pages = pages
-        (revisions, meta, catalogTable) = (tables[0], tables[1], tables.dropFirst(2).first)
+        revisions = tables[0]
+        meta = tables[1]
+        catalogTable = tables.dropFirst(2).first
         catalog = Catalog(obstacle: obstacle)
         pageBytes = Int(statistics.ms_psize)
         isWritebackEager = options.isWritebackEager
@@ -120,7 +123,8 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         throws(StoreError) -> [MDB_dbi]
     {
         var transaction: OpaquePointer?
-        let (access, creation) = options.isReadOnly ? (UInt32(MDB_RDONLY), 0) : (0, UInt32(MDB_CREATE))
+        let access = options.isReadOnly ? UInt32(MDB_RDONLY) : 0
+        let creation = options.isReadOnly ? 0 : UInt32(MDB_CREATE)
         try LMDBError.check(mdb_txn_begin(environment, nil, access, &transaction), "mdb_txn_begin")
 
         var tables = [MDB_dbi](repeating: 0, count: names.count)
@@ -290,8 +294,8 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
 
     /// True if so little disk space is free that a write may have been cut short.
     private var isDiskFull: Bool {
-        var room: UInt64 = 0
-        return martlet_free_bytes(path, &room) == 0 && room < 1 << 20
+        var freeBytes: UInt64 = 0
+        return martlet_free_bytes(path, &freeBytes) == 0 && freeBytes < 1 << 20
     }
 
     private func beginWriteback() throws(StoreError) {

@@ -16,18 +16,18 @@ final class LMDBFiles {
     private static let freeBytesMin: UInt64 = 1 << 20
 
     private let path: String
-    private let folder: String?
+    private let directory: String?
     private let descriptor: Int32
 
     private init(path: String, hasLockFile: Bool) {
-        let made = hasLockFile ? Self.makeDirectory() : nil
+        let created = hasLockFile ? Self.makeDirectory() : nil
         self.path = path
-        folder = made
-        descriptor = made.map(LMDBFiles.lock) ?? -1
+        directory = created
+        descriptor = created.map(LMDBFiles.lock) ?? -1
     }
 
     deinit {
-        if let folder { Self.remove(folder) }
+        if let directory { Self.remove(directory) }
         if descriptor >= 0 { _ = martlet_close(descriptor) }
     }
 
@@ -36,10 +36,10 @@ final class LMDBFiles {
         let files = LMDBFiles(path: path, hasLockFile: flags & UInt32(MDB_NOLOCK) == 0)
         mdb_env_set_userctx(environment, Unmanaged.passRetained(files).toOpaque())
 
-        guard let folder = files.folder, let target = absolute(path), symlink(target, folder + "/db") == 0 else {
-            return mdb_env_open(environment, path, flags, 0o600)
-        }
-        let link = folder + "/db"
+        guard let directory = files.directory, let target = absolute(path), symlink(target, directory + "/db") == 0
+        else { return mdb_env_open(environment, path, flags, 0o600) }
+
+        let link = directory + "/db"
         defer { unlink(link) }
         return mdb_env_open(environment, link, flags, 0o600)
     }
@@ -60,8 +60,8 @@ final class LMDBFiles {
     private static func makeDirectory() -> String? {
         removeStaleDirectories()
 
-        var room: UInt64 = 0
-        guard martlet_free_bytes(memory, &room) == 0, room >= freeBytesMin else { return nil }
+        var freeBytes: UInt64 = 0
+        guard martlet_free_bytes(memory, &freeBytes) == 0, freeBytes >= freeBytesMin else { return nil }
 
         var template = Array("\(memory)/\(directoryName)-XXXXXX".utf8CString)
         return template.withUnsafeMutableBufferPointer { name in
@@ -81,28 +81,27 @@ final class LMDBFiles {
         }
 
         for name in names where name.hasPrefix(directoryName + "-") {
-            let place = memory + "/" + name
-            var about = stat()
-            // A folder that has no lock file yet may be about to be locked.
-            guard lstat(place, &about) == 0, about.st_uid == geteuid(), access(place + "/db-lock", F_OK) == 0 else {
-                continue
-            }
+            let directory = memory + "/" + name
+            var status = stat()
+            let belongsToUser = lstat(directory, &status) == 0 && status.st_uid == geteuid()
+            // A directory that has no lock file yet may be about to be locked.
+            guard belongsToUser, access(directory + "/db-lock", F_OK) == 0 else { continue }
 
-            let held = lock(place)
+            let held = lock(directory)
             guard held >= 0 else { continue }
-            remove(place)
+            remove(directory)
             _ = martlet_close(held)
         }
     }
 
-    private static func remove(_ place: String) {
-        for name in ["/db", "/db-lock"] { unlink(place + name) }
-        rmdir(place)
+    private static func remove(_ directory: String) {
+        for name in ["/db", "/db-lock"] { unlink(directory + name) }
+        rmdir(directory)
     }
 
     /// Locks a directory. Returns the descriptor that holds the lock, or -1 if the directory cannot be locked.
-    private static func lock(_ place: String) -> Int32 {
-        let descriptor = martlet_open(place, Int32(MARTLET_OPEN_DIRECTORY))
+    private static func lock(_ directory: String) -> Int32 {
+        let descriptor = martlet_open(directory, Int32(MARTLET_OPEN_DIRECTORY))
         guard descriptor >= 0 else { return -1 }
         if martlet_lock(descriptor) == 0 { return descriptor }
         _ = martlet_close(descriptor)

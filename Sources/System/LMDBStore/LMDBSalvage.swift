@@ -23,8 +23,9 @@ package struct LMDBSalvage {
 
         /// Returns whether a key with this prefix may have been in the gap.
         package func mayHold(_ prefix: Bytes) -> Bool {
-            before.map { prefix < $0 } ?? true
-                && after.map { $0 < prefix || $0.array.starts(with: prefix.array) } ?? true
+            if let before, before <= prefix { return false }
+            guard let after else { return true }
+            return after < prefix || after.array.starts(with: prefix.array)
         }
     }
 
@@ -118,7 +119,8 @@ package struct LMDBSalvage {
         try pages.walk(table) { row in
             guard let row, let value = try pages.read(row.place).withValue({ try? MetaValue.decode(row.key, $0) })
             else {
-                return isInGap = true
+                isInGap = true
+                return
             }
 
             if isInGap { gaps.append(MetaGap(after: previous, before: row.key)) }
@@ -142,7 +144,8 @@ package struct LMDBSalvage {
         var found: [Revision: Record] = [:]
         for row in tree.rows { try examine(row, pages, into: &found) }
 
-        if !tree.isWhole || found.values.count(where: { $0.place != nil }) != table?.entries {
+        let isIntact = tree.isWhole && found.values.count(where: { $0.place != nil }) == table?.entries
+        if !isIntact {
             let catalog = try readCatalog(image.tables["catalog"], pages)
             found = try complete(found, with: catalog.listed, through: catalog.wholeThrough, pages)
             let known = found.count { $0.value.place != nil || catalog.listed[$0.key] != nil }
@@ -172,7 +175,8 @@ package struct LMDBSalvage {
         // compacted revision, every record belongs to the store.
         for (revision, record) in anywhere where record.place != nil {
             let isNeeded = revision.main > summary.compactRevision && isUnlisted(revision)
-            if listed[revision] != nil || found[revision] != nil || isNeeded { found[revision] = record }
+            let isExpected = listed[revision] != nil || found[revision] != nil
+            if isExpected || isNeeded { found[revision] = record }
         }
 
         // Listed records of which no intact copy was found are reported as damaged.
@@ -191,8 +195,8 @@ package struct LMDBSalvage {
             guard let stored = try? StoredValue.decodeUnverified(revision, value), let listed = ListedRecord(stored)
             else { return }
 
-            let place = stored.isSound ? row.place.dropFirst(StoredValue.headBytes) : nil
-            found[revision] = Record(listed: listed, place: place, checksum: stored.checksum)
+            let range = stored.isSound ? row.place.dropFirst(StoredValue.headBytes) : nil
+            found[revision] = Record(listed: listed, place: range, checksum: stored.checksum)
         }
     }
 

@@ -77,6 +77,14 @@ struct PageCheck {
         case revisions
         case catalog
         case other
+
+        init(tableName: String) {
+            switch tableName {
+            case "revisions": self = .revisions
+            case "catalog": self = .catalog
+            default: self = .other
+            }
+        }
     }
 
     private let map: MappedFile
@@ -130,7 +138,8 @@ struct PageCheck {
         for (table, content, offset) in tables where content == .catalog {
             let before = owned
             do throws(Damage) { try walk(table, content, offset: offset) } catch {
-                (owned, catalogDamage) = (before, error)
+                owned = before
+                catalogDamage = error
             }
         }
     }
@@ -196,8 +205,12 @@ struct PageCheck {
             guard child < file.count / pageBytes else { continue }
 
             let start = Int(child) * pageBytes
-            if start != run.upperBound { map.prefetch(run) }
-            run = (start == run.upperBound ? run.lowerBound : start)..<start + pageBytes
+            if start == run.upperBound {
+                run = run.lowerBound..<start + pageBytes
+            } else {
+                map.prefetch(run)
+                run = start..<start + pageBytes
+            }
         }
         map.prefetch(run)
     }
@@ -210,7 +223,8 @@ struct PageCheck {
         try checkReadable(0..<160)
 
         pageBytes = Int(file.loadUnaligned(fromByteOffset: Layout.pageHeadBytes + 24, as: UInt32.self))
-        guard pageBytes >= 512, pageBytes <= 65536, pageBytes & (pageBytes - 1) == 0, file.count >= 2 * pageBytes else {
+        let isValidPageSize = pageBytes >= 512 && pageBytes <= 65536 && pageBytes.nonzeroBitCount == 1
+        guard isValidPageSize, file.count >= 2 * pageBytes else {
             throw Damage(detail: "the first root is unreadable", offset: 0)
         }
         try checkReadable(0..<2 * pageBytes)
@@ -244,8 +258,8 @@ struct PageCheck {
     /// Marks pages as used. Throws if one of them is used already, is not in the file, or cannot be read. A free page
     /// may be unreadable, because nothing reads it.
     private mutating func markUsed(_ first: UInt64, _ count: Int, offset: Int, isFree: Bool = false) throws(Damage) {
-        let (end, isOver) = first.addingReportingOverflow(UInt64(count))
-        guard !isOver, end <= UInt64(pageCount) else {
+        let (end, overflows) = first.addingReportingOverflow(UInt64(count))
+        guard !overflows, end <= UInt64(pageCount) else {
             throw Damage(detail: "it names page \(first) of \(pageCount)", offset: offset)
         }
         guard end <= UInt64(file.count / pageBytes) else {
@@ -277,7 +291,8 @@ struct PageCheck {
 
         let entries = try walk(table.root, level: table.depth, content, from: nil, to: nil, parent: offset)
         if content == .revisions { lastEntries = entries }
-        if content != .revisions || regions.isEmpty { try checkCount(entries, of: table, offset: offset) }
+        let hasDeferredRegions = content == .revisions && !regions.isEmpty
+        if !hasDeferredRegions { try checkCount(entries, of: table, offset: offset) }
     }
 
     private func checkCount(_ entries: Int, of table: Table, offset: Int) throws(Damage) {
@@ -298,7 +313,8 @@ struct PageCheck {
         try markUsed(number, 1, offset: parent)
         let offset = Int(number) * pageBytes
         let page = UnsafeRawBufferPointer(rebasing: file[offset..<offset + pageBytes])
-        let kind = level == 1 ? Layout.leaf : Layout.branch
+        let isLeaf = level == 1
+        let kind = isLeaf ? Layout.leaf : Layout.branch
         guard page.loadUnaligned(as: UInt64.self) == number,
             page.loadUnaligned(fromByteOffset: 10, as: UInt16.self) == kind
         else { throw Damage(detail: "page \(number) is not what was written there", offset: offset) }
@@ -312,34 +328,36 @@ struct PageCheck {
         }
 
         if defers, content != .revisions || level == 2 {
-            prefetchChildren(of: page, count: count, upper: upper, isLeaf: level == 1)
+            prefetchChildren(of: page, count: count, upper: upper, isLeaf: isLeaf)
         }
 
         var previous = from
         var entries = 0
         var room = pageBytes - upper
         for position in 0..<count {
-            let node = try Self.node(page, position, upper: upper, isLeaf: level == 1, offset: offset)
+            let node = try Self.node(page, position, upper: upper, isLeaf: isLeaf, offset: offset)
             room -= node.extent
 
             // The first key of a branch page is not used: its child has all keys before the second one.
-            if level == 1 || position > 0 {
+            if isLeaf || position > 0 {
                 let step = previous.map { order($0, node.key, content) } ?? -1
                 // The first key of a leaf may equal the key in the parent page.
-                guard step < 0 || (step == 0 && level == 1 && position == 0),
-                    to.map({ order(node.key, $0, content) < 0 }) ?? true
-                else { throw Damage(detail: "the keys of page \(number) are out of order", offset: offset) }
+                let isAscending = step < 0 || (step == 0 && isLeaf && position == 0)
+                guard isAscending, to.map({ order(node.key, $0, content) < 0 }) ?? true else {
+                    throw Damage(detail: "the keys of page \(number) are out of order", offset: offset)
+                }
                 previous = node.key
             }
 
-            if level == 1 {
+            if isLeaf {
                 entries += 1
                 try check(node, content, offset: offset)
             } else {
                 let next =
                     position + 1 < count
                     ? try Self.node(page, position + 1, upper: upper, isLeaf: false, offset: offset).key : to
-                if defers, content == .revisions, level == 3, let next {
+                let defersChild = defers && content == .revisions && level == 3
+                if defersChild, let next {
                     try deferRegion(node.child, below: next, parent: offset)
                     continue
                 }
@@ -381,9 +399,13 @@ struct PageCheck {
         let flags = page.loadUnaligned(fromByteOffset: start + 4, as: UInt16.self)
         let keyStart = start + Layout.nodeHeadBytes
         let keyEnd = keyStart + Int(page.loadUnaligned(fromByteOffset: start + 6, as: UInt16.self))
+
+        // The node of a big value contains only the number of its first overflow page.
         let isBig = flags & Layout.isBigData != 0
-        let end = keyEnd + (isLeaf ? (isBig ? 8 : Int(word)) : 0)
-        guard end <= page.count, !isLeaf || flags & ~(Layout.isBigData | Layout.isTable) == 0 else {
+        let inlineValueBytes = isBig ? 8 : Int(word)
+        let end = isLeaf ? keyEnd + inlineValueBytes : keyEnd
+        let hasKnownFlags = !isLeaf || flags & ~(Layout.isBigData | Layout.isTable) == 0
+        guard end <= page.count, hasKnownFlags else {
             throw Damage(detail: "entry \(position) is not within its page", offset: offset)
         }
 
@@ -411,8 +433,7 @@ struct PageCheck {
                 throw Damage(detail: "a table's entry is unreadable", offset: offset)
             }
             let name = String(decoding: node.key, as: UTF8.self)
-            tables.append(
-                (Table(value), name == "revisions" ? .revisions : name == "catalog" ? .catalog : .other, offset))
+            tables.append((Table(value), Content(tableName: name), offset))
         case .freePages: try checkFree(value, offset: offset)
         }
     }
@@ -471,8 +492,10 @@ struct PageCheck {
     private func order(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer, _ content: Content) -> Int {
         if case .freePages = content {
             guard a.count == 8, b.count == 8 else { return 1 }
-            let (a, b) = (a.loadUnaligned(as: UInt64.self), b.loadUnaligned(as: UInt64.self))
-            return a < b ? -1 : a == b ? 0 : 1
+            let left = a.loadUnaligned(as: UInt64.self)
+            let right = b.loadUnaligned(as: UInt64.self)
+            if left == right { return 0 }
+            return left < right ? -1 : 1
         }
 
         let result = compareBytes(a, b)

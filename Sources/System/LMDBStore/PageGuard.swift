@@ -46,10 +46,9 @@ final class PageGuard: @unchecked Sendable {
     ///   - rereadsDisk: See `LMDBOptions`.
     ///   - isForTool: Looks for unreadable blocks in a file of any size, because only the server handles SIGBUS.
     init(path: String, defers: Bool, rereadsDisk: Bool = false, isForTool: Bool = false) throws(StoreError) {
+        let probedBytesMax = defers && !isForTool ? Self.probedBytesMax : .max
         var check: PageCheck?
-        if let file = try MappedFile(
-            path: path, probedBytesMax: defers && !isForTool ? Self.probedBytesMax : .max, rereadsDisk: rereadsDisk)
-        {
+        if let file = try MappedFile(path: path, probedBytesMax: probedBytesMax, rereadsDisk: rereadsDisk) {
             do throws(PageCheck.Damage) { check = try PageCheck(file, defers: defers) } catch { throw error.in(path) }
         }
 
@@ -77,8 +76,9 @@ final class PageGuard: @unchecked Sendable {
         _ revision: Revision, isScan: Bool, listed: (Range<Revision>) throws(StoreError) -> Int
     ) throws(StoreError) {
         let first = partitionPoint(starts.count) { starts[$0] <= revision } - 1
-        for index in first..<min(first + (isScan ? 2 : 1), starts.count)
-        where !regions[index].isChecked.load(ordering: .acquiring) {
+        let regionCount = isScan ? 2 : 1
+        let indices = first..<min(first + regionCount, starts.count)
+        for index in indices where !regions[index].isChecked.load(ordering: .acquiring) {
             let end = index + 1 < starts.count ? starts[index + 1] : .end
             let expected = try listed(max(starts[index], Revision(main: 0))..<end)
             if let found = try checkRegion(index), found != expected { try checkAllRegions() }
@@ -151,18 +151,18 @@ final class MappedFile {
         }
         defer { close(descriptor) }
 
-        var about = stat()
-        guard fstat(descriptor, &about) == 0 else { throw .system(code: errno, operation: "stat \(path)") }
-        if about.st_size == 0 { return nil }
+        var status = stat()
+        guard fstat(descriptor, &status) == 0 else { throw .system(code: errno, operation: "stat \(path)") }
+        if status.st_size == 0 { return nil }
 
         if rereadsDisk { _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED) }
         unreadableBlocks =
-            about.st_size <= probedBytesMax
-            ? BlockReader(borrowing: descriptor).unreadableBlocks(fileBytes: Int(about.st_size)) : []
+            status.st_size <= probedBytesMax
+            ? BlockReader(borrowing: descriptor).unreadableBlocks(fileBytes: Int(status.st_size)) : []
 
-        let map = mmap(nil, Int(about.st_size), PROT_READ, MAP_SHARED, descriptor, 0)
+        let map = mmap(nil, Int(status.st_size), PROT_READ, MAP_SHARED, descriptor, 0)
         guard let map, map != MAP_FAILED else { throw .system(code: errno, operation: "mapping \(path)") }
-        bytes = UnsafeRawBufferPointer(start: map, count: Int(about.st_size))
+        bytes = UnsafeRawBufferPointer(start: map, count: Int(status.st_size))
     }
 
     deinit { munmap(base, bytes.count) }

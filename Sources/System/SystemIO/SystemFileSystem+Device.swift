@@ -37,13 +37,13 @@ private final class SkippingFile: File {
         let end = max(offset, min(offset + buffer.count, try size()))
         var start = offset
         while start < end {
-            let stop = min(end, (start / Self.blockBytes + 1) * Self.blockBytes)
-            let block = UnsafeMutableRawBufferPointer(rebasing: buffer[start - offset..<stop - offset])
+            let blockEnd = min(end, (start / Self.blockBytes + 1) * Self.blockBytes)
+            let block = UnsafeMutableRawBufferPointer(rebasing: buffer[start - offset..<blockEnd - offset])
             // The device is tried first, because the page cache reads in larger units, which fail as a whole.
             if try attempt(device, block, at: start) == nil, try attempt(cached, block, at: start) == nil {
                 block.initializeMemory(as: UInt8.self, repeating: 0)
             }
-            start = stop
+            start = blockEnd
         }
         return end - offset
     }

@@ -4,9 +4,11 @@ package import MartletIOInterfaces
 extension SystemFileSystem {
     /// Creates a directory and its missing parents, and makes their names durable.
     package func createDirectoryAndParents(_ path: String) throws(IOError) {
-        var about = stat()
         if path.isEmpty { return }
-        guard stat(path, &about) != 0, errno == ENOENT else { return try createDirectory(path) }
+
+        var status = stat()
+        let isMissing = stat(path, &status) != 0 && errno == ENOENT
+        guard isMissing else { return try createDirectory(path) }
 
         let parent = path.dropLast().lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
         try createDirectoryAndParents(parent)
@@ -16,8 +18,8 @@ extension SystemFileSystem {
 
     /// Returns whether a directory, or a symlink to one, has this path.
     package func isDirectory(_ path: String) throws(IOError) -> Bool {
-        var about = stat()
-        if stat(path, &about) == 0 { return about.st_mode & S_IFMT == S_IFDIR }
+        var status = stat()
+        if stat(path, &status) == 0 { return status.st_mode & S_IFMT == S_IFDIR }
         if errno == ENOENT || errno == ENOTDIR { return false }
         throw IOError(.exists, path, errno: errno)
     }

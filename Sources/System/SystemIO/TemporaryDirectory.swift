@@ -11,8 +11,8 @@ package final class TemporaryDirectory: Sendable {
     package init(_ name: String = "martlet", in parent: String? = nil) throws(IOError) {
         let parent = parent ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
         var template = Array("\(parent)/\(name)-XXXXXX".utf8CString)
-        guard let made = mkdtemp(&template) else { throw IOError(.createDirectory, parent, errno: errno) }
-        path = String(cString: made)
+        guard let created = mkdtemp(&template) else { throw IOError(.createDirectory, parent, errno: errno) }
+        path = String(cString: created)
     }
 
     deinit { remove() }
