@@ -1,9 +1,10 @@
 import Glibc
 
-/// Writes the times of certificates and tokens, in UTC. A refusal shows them beside the clock, because small machines
-/// start with a wrong one.
+/// Formats the times of certificates and tokens, in UTC. An error shows them beside this machine's date, because small
+/// machines often start with a wrong clock.
 package enum CalendarText {
-    /// Names the day only. Logs leave out a reason that they have had before, so the text must not change each second.
+    /// This machine's date, as a part of a message. The log omits repeated messages, so the text must not change each
+    /// second.
     static var ownClock: String { "this machine's clock says \(day(Int64(time(nil))))" }
 
     package static func day(_ seconds: Int64) -> String { text(seconds, format: "%Y-%m-%d") }

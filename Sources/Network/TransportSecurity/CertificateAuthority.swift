@@ -19,6 +19,7 @@ package struct CertificateRequest: Sendable {
     package init(commonName: String, hosts: [String] = [], validitySeconds: Int64) {
         self.commonName = commonName
         self.hosts = hosts
+
         let now = Int64(time(nil))
         notBefore = now - 300
         notAfter = now + validitySeconds
@@ -41,28 +42,28 @@ package struct IssuedCertificate: Sendable {
     }
 }
 
-/// A small certificate authority for clusters and tests. It uses ECDSA P-256 and SHA-256. Not
-/// thread-safe.
+/// A small certificate authority for clusters and tests. It uses ECDSA P-256 and SHA-256, and is not thread-safe.
 package final class CertificateAuthority {
     /// The authority's own certificate, in PEM form.
     package let certificatePEM: [UInt8]
     private let certificate: OpaquePointer
     private let key: OpaquePointer
 
-    /// Makes a new key and a self-signed CA certificate. Throws `library`, or `configuration` for a bad name.
+    /// Creates a new key and a self-signed CA certificate. Throws `library`, or `configuration` for a bad name.
     package convenience init(commonName: String, validitySeconds: Int64 = 10 * 365 * 86_400) throws(TLSError) {
         let request = CertificateRequest(commonName: commonName, validitySeconds: validitySeconds)
         try self.init(request, key: try CertificateBuilder.newKey())
     }
 
-    /// Loads a key, and makes a root for it that is valid at any time. All roots with the same key and name verify the
-    /// same certificates. Throws `file` or `key`.
+    /// Loads a key, and creates a root certificate for it that is valid at any time. All roots with the same key and
+    /// name verify the same certificates. Throws `file` or `key`.
     package convenience init(commonName: String, keyFile: String) throws(TLSError) {
         var request = CertificateRequest(commonName: commonName, validitySeconds: 0)
         // RFC 5280, 4.1.2.5: the last second of 9999 means that there is no end.
         (request.notBefore, request.notAfter) = (0, 253_402_300_799)
         try self.init(request, key: try TLSContext.privateKey(inFile: keyFile))
-        // A damaged private half still loads, and makes signatures that nobody accepts.
+
+        // A damaged private key still loads, but produces signatures that nobody accepts.
         guard X509_verify(certificate, key) == 1 else { throw .fromLibrary(.key, "the key in \(keyFile) is damaged") }
     }
 
@@ -72,6 +73,7 @@ package final class CertificateAuthority {
             (NID_basic_constraints, "critical,CA:TRUE"), (NID_key_usage, "critical,keyCertSign,cRLSign"),
             (NID_subject_key_identifier, "hash"),
         ]
+
         let certificate: OpaquePointer
         do throws(TLSError) {
             certificate = try CertificateBuilder.make(request, key: key, extensions: extensions, issuer: nil)
@@ -79,6 +81,7 @@ package final class CertificateAuthority {
             EVP_PKEY_free(key)
             throw error
         }
+
         self.key = key
         self.certificate = certificate
         certificatePEM = CertificateBuilder.pem { PEM_write_bio_X509($0, certificate) }
@@ -89,7 +92,7 @@ package final class CertificateAuthority {
         EVP_PKEY_free(key)
     }
 
-    /// Makes a new key and a certificate for it, signed by this authority. Throws the errors of `init`.
+    /// Creates a new key and a certificate for it, signed by this authority. Throws the errors of `init`.
     package func issue(_ request: CertificateRequest) throws(TLSError) -> IssuedCertificate {
         try CertificateBuilder.issue(request, issuer: (certificate, key))
     }
@@ -97,8 +100,8 @@ package final class CertificateAuthority {
     /// The authority's public key in DER form.
     package var publicKey: [UInt8] { CertificateBuilder.der { i2d_PUBKEY(key, $0) } }
 
-    /// Makes a certificate for a public key in DER form. `keyPEM` of the result is empty. Throws `key`, or the errors of
-    /// `issue`.
+    /// Creates a certificate for a public key in DER form. `keyPEM` of the result is empty. Throws `key`, or the errors
+    /// of `issue`.
     package func sign(_ request: CertificateRequest, publicKey: [UInt8]) throws(TLSError) -> IssuedCertificate {
         let subject = publicKey.withUnsafeBufferPointer { bytes in
             var cursor = bytes.baseAddress
@@ -106,6 +109,7 @@ package final class CertificateAuthority {
         }
         guard let subject else { throw .fromLibrary(.key, "the public key cannot be read") }
         defer { EVP_PKEY_free(subject) }
+
         return try CertificateBuilder.sign(request, key: subject, issuer: (certificate, key))
     }
 
@@ -118,25 +122,28 @@ package final class CertificateAuthority {
         return seal
     }
 
-    /// Compares in constant time.
+    /// Returns whether `given` is the HMAC of `message`. The comparison takes constant time.
     package func isSeal(_ given: [UInt8], of message: [UInt8]) -> Bool {
         let seal = seal(of: message)
         return given.count == seal.count && CRYPTO_memcmp(given, seal, seal.count) == 0
     }
 
-    /// Makes a signed revocation list for these certificates, in PEM form. Throws `library`.
+    /// Creates a signed revocation list for these certificates, in PEM form. Throws `library`.
     package func revocationList(of revoked: [PeerCertificate]) throws(TLSError) -> [UInt8] {
         guard let list = X509_CRL_new() else { throw .fromLibrary(.library, "cannot create a revocation list") }
         defer { X509_CRL_free(list) }
+
         let now = ASN1_TIME_set(nil, time(nil) - 60)
         let next = ASN1_TIME_set(nil, time(nil) + 30 * 86_400)
         defer {
             ASN1_STRING_free(now)
             ASN1_STRING_free(next)
         }
+
         var complete = X509_CRL_set_version(list, 1) == 1
         complete = X509_CRL_set_issuer_name(list, X509_get_subject_name(certificate)) == 1 && complete
         complete = X509_CRL_set1_lastUpdate(list, now) == 1 && X509_CRL_set1_nextUpdate(list, next) == 1 && complete
+
         for entry in revoked {
             let number = CertificateBuilder.integer(entry.serialNumber)
             defer { ASN1_INTEGER_free(number) }
@@ -145,6 +152,7 @@ package final class CertificateAuthority {
             complete = X509_REVOKED_set_revocationDate(item, now) == 1 && complete
             complete = X509_CRL_add0_revoked(list, item) == 1 && complete
         }
+
         guard complete, X509_CRL_sign(list, key, EVP_sha256()) > 0 else {
             throw .fromLibrary(.library, "cannot create a revocation list")
         }
@@ -154,7 +162,7 @@ package final class CertificateAuthority {
 
 /// The self-signed certificates of `--auto-tls`. Source: docs/internals/etcd-behaviour.md, section 8, "auto-tls".
 package enum SelfSigned {
-    /// Makes a new key and a certificate signed with it. Throws `library`, or `configuration` for a bad host name.
+    /// Creates a new key and a certificate signed with it. Throws `library`, or `configuration` for a bad host name.
     package static func make(_ request: CertificateRequest) throws(TLSError) -> IssuedCertificate {
         try CertificateBuilder.issue(request, issuer: nil)
     }
@@ -170,6 +178,7 @@ package enum SelfSigned {
             throw TLSError(.configuration, "selfSignedCertValidity is invalid, it should be greater than 0")
         }
         if mkdir(directory, 0o700) != 0, errno != EEXIST { throw SecretFile.failure("cannot create", directory) }
+
         let files = (certificateFile: directory + "/cert.pem", keyFile: directory + "/key.pem")
         let present = TLSConfiguration.server(certificateFile: files.certificateFile, keyFile: files.keyFile)
         if let context = try? TLSContext(present), let expiry = context.certificate?.notAfter,
@@ -177,6 +186,7 @@ package enum SelfSigned {
         {
             return files
         }
+
         var request = CertificateRequest(
             commonName: "", hosts: hosts, validitySeconds: Int64(validityYears) * 365 * 86_400)
         request.organization = "martlet"

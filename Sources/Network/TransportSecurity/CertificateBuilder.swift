@@ -1,7 +1,7 @@
 import CMartletOpenSSL
 import Glibc
 
-/// Makes X.509 certificates with OpenSSL. The caller owns, and must free, every returned pointer.
+/// Creates X.509 certificates with OpenSSL. The caller owns, and must free, every returned pointer.
 enum CertificateBuilder {
     typealias Issuer = (certificate: OpaquePointer, key: OpaquePointer)
 
@@ -10,22 +10,25 @@ enum CertificateBuilder {
         return key
     }
 
-    /// Makes a new key and an end-entity certificate for it. Self-signed if `issuer` is nil.
+    /// Creates a new key and an end-entity certificate for it, which is self-signed if `issuer` is nil.
     static func issue(_ request: CertificateRequest, issuer: Issuer?) throws(TLSError) -> IssuedCertificate {
         let key = try newKey()
         defer { EVP_PKEY_free(key) }
+
         var issued = try sign(request, key: key, issuer: issuer)
         issued.keyPEM = pem(ofKey: key)
         return issued
     }
 
-    /// Makes an end-entity certificate for a key, whose public half suffices with an issuer. `keyPEM` stays empty.
+    /// Creates an end-entity certificate for a key. With an issuer, the public key is enough. `keyPEM` of the result is
+    /// empty.
     static func sign(_ request: CertificateRequest, key: OpaquePointer, issuer: Issuer?) throws(TLSError)
         -> IssuedCertificate
     {
         var usages: [String] = []
         if request.isForServers { usages.append("serverAuth") }
         if request.isForClients { usages.append("clientAuth") }
+
         var extensions = [
             (NID_basic_constraints, "critical,CA:FALSE"), (NID_key_usage, "critical,digitalSignature,keyEncipherment"),
             (NID_subject_key_identifier, "hash"),
@@ -35,6 +38,7 @@ enum CertificateBuilder {
         if !request.hosts.isEmpty {
             extensions.append((NID_subject_alt_name, try alternativeNames(request.hosts)))
         }
+
         let certificate = try make(request, key: key, extensions: extensions, issuer: issuer)
         defer { X509_free(certificate) }
         return IssuedCertificate(
@@ -43,11 +47,13 @@ enum CertificateBuilder {
             certificate: try PeerCertificate(certificate))
     }
 
-    /// Makes a certificate with these extensions, which are in OpenSSL's notation. Self-signed if `issuer` is nil.
+    /// Creates a certificate with these extensions, which are in OpenSSL's notation. The certificate is self-signed if
+    /// `issuer` is nil.
     static func make(
         _ request: CertificateRequest, key: OpaquePointer, extensions: [(Int32, String)], issuer: Issuer?
     ) throws(TLSError) -> OpaquePointer {
         guard let certificate = X509_new() else { throw .fromLibrary(.library, "cannot create a certificate") }
+
         do throws(TLSError) {
             try fill(certificate, request, key: key, issuer: issuer)
             for (kind, value) in extensions
@@ -73,10 +79,12 @@ enum CertificateBuilder {
         serial[0] = (serial[0] & 0x7f) | 0x40
         let number = integer(serial)
         defer { ASN1_INTEGER_free(number) }
+
         let subject = X509_get_subject_name(certificate)
         var complete = X509_set_version(certificate, 2) == 1 && X509_set_serialNumber(certificate, number) == 1
         complete = complete && addEntry(subject, "O", request.organization)
         complete = complete && addEntry(subject, "CN", request.commonName)
+
         let issuerName = issuer.map { X509_get_subject_name($0.certificate) } ?? subject
         complete = complete && X509_set_issuer_name(certificate, issuerName) == 1
         complete = complete && ASN1_TIME_set(X509_getm_notBefore(certificate), time_t(request.notBefore)) != nil
@@ -141,6 +149,7 @@ enum CertificateBuilder {
         guard let bio = BIO_new(BIO_s_mem()) else { return [] }
         defer { BIO_free(bio) }
         if write(bio) != 1 { return [] }
+
         var start: UnsafeRawPointer?
         let count = martlet_bio_contents(bio, &start)
         return Array(UnsafeRawBufferPointer(start: start, count: count))

@@ -54,11 +54,13 @@ struct CipherSuites: Sendable, Equatable {
             let names = unknown.map { "\"\($0)\"" }.joined(separator: ", ")
             throw TLSError(.configuration, "unexpected TLS cipher suite \(names)")
         }
+
         let missing = goNames.filter { name in Self.openSSLNames[name].map { !Self.isOffered($0) } ?? false }
         if !missing.isEmpty {
             let names = missing.joined(separator: ", ")
             throw TLSError(.configuration, "this OpenSSL does not offer the cipher suite \(names)")
         }
+
         let named12 = goNames.compactMap { Self.openSSLNames[$0] }
         let named13 = goNames.filter { Self.namesTLS13.contains($0) }
         tls13 = (named13.isEmpty ? Self.namesTLS13 : named13).joined(separator: ":")

@@ -11,8 +11,10 @@ enum HostName {
         if text.first == "[", text.last == "]" { text = text.dropFirst().dropLast() }
         let string = String(text)
         if string.utf8.contains(0) { return nil }
+
         var bytes = [UInt8](repeating: 0, count: 16)
         if inet_pton(AF_INET6, string, &bytes) == 1 { return bytes }
+
         var short = [UInt8](repeating: 0, count: 4)
         if inet_pton(AF_INET, string, &short) == 1 { return mapped(short) }
         return nil
@@ -26,6 +28,7 @@ enum HostName {
     /// Formats an address of 4 or 16 bytes.
     static func text(_ bytes: [UInt8]) -> String {
         guard bytes.count == 4 || bytes.count == 16 else { return "" }
+
         var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         let family = bytes.count == 4 ? AF_INET : AF_INET6
         guard inet_ntop(family, bytes, &text, socklen_t(text.count)) != nil else { return "" }
@@ -37,12 +40,15 @@ enum HostName {
         let host = Array(host.utf8).map(lowercase)
         let pattern = Array(pattern.utf8).map(lowercase)
         guard isValid(host, isPattern: false), isValid(pattern, isPattern: true) else {
+            // An invalid name has no wildcards, and matches only itself.
             let dot = [UInt8(ascii: ".")]
             return !host.isEmpty && host != dot && host == pattern
         }
+
         let hostLabels = labels(host.last == UInt8(ascii: ".") ? host.dropLast() : host[...])
         let patternLabels = labels(pattern[...])
         if hostLabels.count != patternLabels.count { return false }
+
         for (index, label) in patternLabels.enumerated() {
             if index == 0, label.elementsEqual([UInt8(ascii: "*")]) { continue }
             if !label.elementsEqual(hostLabels[index]) { return false }
@@ -59,6 +65,7 @@ enum HostName {
     private static func isValid(_ name: [UInt8], isPattern: Bool) -> Bool {
         let name = !isPattern && name.last == UInt8(ascii: ".") ? name.dropLast() : name[...]
         if name.isEmpty || name.elementsEqual([UInt8(ascii: "*")]) { return false }
+
         for (index, label) in labels(name).enumerated() {
             if label.isEmpty { return false }
             if isPattern, index == 0, label.elementsEqual([UInt8(ascii: "*")]) { continue }

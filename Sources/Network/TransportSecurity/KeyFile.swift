@@ -3,8 +3,8 @@ import Glibc
 
 /// A private key in a PEM file.
 package enum KeyFile {
-    /// Returns the public half of the key in DER form. Makes a new key if the file does not exist. Throws `file`, `key`
-    /// or `library`.
+    /// Returns the public key in DER form. Creates a new key if the file does not exist. Throws `file`, `key` or
+    /// `library`.
     @discardableResult
     package static func ensure(_ path: String) throws(TLSError) -> [UInt8] {
         if access(path, F_OK) != 0, errno == ENOENT {
@@ -15,14 +15,16 @@ package enum KeyFile {
         return try publicKey(path)
     }
 
-    /// Returns the public half of the key in DER form. Throws `file` or `key`.
+    /// Returns the public key in DER form. Throws `file` or `key`.
     package static func publicKey(_ path: String) throws(TLSError) -> [UInt8] {
         let key = try TLSContext.privateKey(inFile: path)
         defer { EVP_PKEY_free(key) }
-        // A damaged private half still loads, and makes signatures that nobody accepts.
+
+        // A damaged private key still loads, but produces signatures that nobody accepts.
         let check = EVP_PKEY_CTX_new(key, nil)
         defer { EVP_PKEY_CTX_free(check) }
         guard EVP_PKEY_pairwise_check(check) != 0 else { throw .fromLibrary(.key, "the key in \(path) is damaged") }
+
         return CertificateBuilder.der { i2d_PUBKEY(key, $0) }
     }
 }

@@ -71,12 +71,13 @@ package struct PeerCertificate: Sendable, Equatable {
             X509_free(issuer)
             ERR_clear_error()
         }
+
         guard let own, let issuer, let key = X509_get0_pubkey(issuer) else { return false }
         return X509_NAME_cmp(X509_get_issuer_name(own), X509_get_subject_name(issuer)) == 0
             && X509_verify(own, key) == 1
     }
 
-    /// The caller frees the result.
+    /// Returns the certificate as an object of OpenSSL, which the caller frees.
     private func decoded() -> OpaquePointer? {
         der.withUnsafeBufferPointer { bytes in
             var cursor = bytes.baseAddress
@@ -89,11 +90,13 @@ package struct PeerCertificate: Sendable, Equatable {
         commonName = Self.commonName(of: certificate)
         (dnsNames, addressBytes) = Self.alternativeNames(of: certificate)
         serialNumber = Self.serialNumber(of: certificate)
+
         guard let notBefore = Self.seconds(X509_get0_notBefore(certificate)),
             let notAfter = Self.seconds(X509_get0_notAfter(certificate))
         else { throw TLSError(.certificate, "certificate of \"\(commonName)\" has no readable dates") }
         self.notBefore = notBefore
         self.notAfter = notAfter
+
         publicKey = CertificateBuilder.der { i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), $0) }
         let count = i2d_X509(certificate, nil)
         guard count > 0 else { throw .fromLibrary(.certificate, "certificate of \"\(commonName)\" cannot be encoded") }
@@ -118,6 +121,8 @@ package struct PeerCertificate: Sendable, Equatable {
 
     private static func commonName(of certificate: OpaquePointer) -> String {
         guard let subject = X509_get_subject_name(certificate) else { return "" }
+
+        // If the subject has several common names, the last one counts.
         var found: Int32 = -1
         while true {
             let next = X509_NAME_get_index_by_NID(subject, NID_commonName, found)
@@ -125,6 +130,7 @@ package struct PeerCertificate: Sendable, Equatable {
             found = next
         }
         guard found >= 0, let data = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, found)) else { return "" }
+
         var text: UnsafeMutablePointer<UInt8>?
         let count = ASN1_STRING_to_UTF8(&text, data)
         guard count >= 0, let text else {
@@ -139,6 +145,7 @@ package struct PeerCertificate: Sendable, Equatable {
         guard let found = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil) else { return ([], []) }
         let stack = OpaquePointer(found)
         defer { GENERAL_NAMES_free(stack) }
+
         var names: [String] = []
         var addresses: [[UInt8]] = []
         for index in 0..<max(0, martlet_names_count(stack)) {

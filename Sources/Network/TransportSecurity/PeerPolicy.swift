@@ -21,13 +21,16 @@ struct PeerPolicy: Sendable {
             let name = (try? PeerCertificate(certificate))?.commonName ?? ""
             return (X509_V_ERR_CERT_REVOKED, "the certificate of \"\(name)\" is revoked")
         }
+
         if !isLeaf || (expectedHost == nil && allowedHostnames.isEmpty && allowedCommonNames.isEmpty) { return nil }
+
         let leaf: PeerCertificate
         do {
             leaf = try PeerCertificate(certificate)
         } catch {
             return (X509_V_ERR_UNSPECIFIED, error.message)
         }
+
         if let expectedHost, !leaf.isValid(for: expectedHost), leaf.keyDigest != knownKey {
             let names = (leaf.dnsNames + leaf.addresses).joined(separator: ", ")
             return (
@@ -36,6 +39,7 @@ struct PeerPolicy: Sendable {
                     + "not for \(expectedHost)"
             )
         }
+
         return leaf.refusal(allowedHostnames: allowedHostnames, allowedCommonNames: allowedCommonNames)
             .map { (X509_V_ERR_CERT_REJECTED, $0) }
     }
@@ -48,7 +52,8 @@ extension PeerCertificate {
         if !allowedHostnames.isEmpty, !allowedHostnames.contains(where: isValid(for:)) {
             return "the certificate of \"\(commonName)\" is valid for none of the allowed host names"
         }
-        // As strings, two different names would be equal if they only look the same.
+
+        // The names are compared as bytes, because Swift's strings treat different Unicode forms of a name as equal.
         if !allowedCommonNames.isEmpty, !allowedCommonNames.contains(where: { $0.utf8.elementsEqual(commonName.utf8) })
         {
             return "the common name \"\(commonName)\" is none of the allowed ones"
@@ -92,9 +97,11 @@ final class PeerVerifier {
             refuse(Self.error(of: certificate.flatMap { try? PeerCertificate($0) }, store))
             return false
         }
+
         guard let certificate else { return true }
         let isLeaf = X509_STORE_CTX_get_error_depth(store) == 0
         guard let refusal = policy.refusal(of: certificate, isLeaf: isLeaf) else { return true }
+
         X509_STORE_CTX_set_error(store, refusal.code)
         refuse(TLSError(.peerCertificate, refusal.message))
         return false
@@ -106,13 +113,14 @@ final class PeerVerifier {
         let name = certificate?.commonName ?? ""
         var error = TLSError(.peerCertificate, "the certificate of \"\(name)\" was refused: \(reason)")
         error.isOfUnknownCA = issuerErrors.contains(code)
+
         guard let certificate else { return error }
         if code == X509_V_ERR_CERT_NOT_YET_VALID {
             error.message +=
                 " (it is valid from \(CalendarText.day(certificate.notBefore)), and \(CalendarText.ownClock))"
         } else if code == X509_V_ERR_CERT_HAS_EXPIRED {
             error.message += " (it expired on \(CalendarText.day(certificate.notAfter)), and \(CalendarText.ownClock))"
-            // OpenSSL looks at a certificate's time only after its signature.
+            // OpenSSL checks a certificate's time only after its signature, so the name can be trusted.
             if X509_STORE_CTX_get_error_depth(store) == 0 {
                 error.expired = TLSError.Expired(commonName: name, notAfter: certificate.notAfter)
             }
@@ -122,7 +130,7 @@ final class PeerVerifier {
 
     private static func isAcceptedByGo(_ certificate: OpaquePointer, _ store: OpaquePointer) -> Bool {
         let error = X509_STORE_CTX_get_error(store)
-        // An issuer that is no CA has another error.
+        // This does not accept an issuer that is not a CA, because OpenSSL reports a different error for that.
         if error == X509_V_ERR_INVALID_PURPOSE { return martlet_store_ctx_allows_role(store, certificate) == 1 }
         return issuerErrors.contains(error) && martlet_store_ctx_is_vouched_for(store, certificate) == 1
     }

@@ -29,6 +29,7 @@ struct PlaintextDetector {
             guard let first = bytes.readableBytesView.first else { return .undecided }
             if first == Self.handshakeRecord || (role == .client && first == Self.alertRecord) { return .tls }
         }
+
         held.append(contentsOf: bytes.readableBytesView.prefix(Self.heldBytes - held.count))
         return held.count < Self.heldBytes ? .undecided : verdict()
     }
@@ -38,7 +39,7 @@ struct PlaintextDetector {
         bytes.readableBytesView.first.map { $0 != handshakeRecord } ?? false
     }
 
-    /// Returns the error for a connection that ends now; nil if no bytes were collected.
+    /// Returns the error for a connection that closes now; nil if no bytes were collected.
     func atEnd() -> TLSError? {
         guard !held.isEmpty, case .plaintext(let error, _) = verdict() else { return nil }
         return error
@@ -52,12 +53,14 @@ struct PlaintextDetector {
                 TLSError(.plaintext, "first record does not look like a TLS handshake: \(what) (\"\(text)\")"),
                 answer: nil)
         }
-        // The methods that Go's net/http recognises, and its answer to this mistake.
+
+        // Go's net/http recognises the same methods, and sends the same response to this mistake.
         if ["GET /", "HEAD ", "POST ", "PUT /", "OPTIO"].contains(text) {
             return .plaintext(
                 TLSError(.plaintext, "client sent an HTTP request to an HTTPS server"),
                 answer: "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n")
         }
+
         let what = text.hasPrefix("PRI *") ? "the client speaks HTTP/2 without TLS" : "the client does not speak TLS"
         return .plaintext(
             TLSError(.plaintext, "first record does not look like a TLS handshake: \(what) (\"\(text)\")"),

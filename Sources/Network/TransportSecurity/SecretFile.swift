@@ -30,9 +30,11 @@ package enum SecretFile {
         if FileForm.isContent(path) {
             throw TLSError(.file, "a setting has the contents of a file instead of its name")
         }
+
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw failure("cannot open", path) }
         defer { close(descriptor) }
+
         var content: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16 << 10)
         while true {
@@ -42,6 +44,7 @@ package enum SecretFile {
                 throw failure("cannot read", path)
             }
             if count == 0 { return content }
+
             content.append(contentsOf: chunk[..<count])
             if content.count > TLSLimits.fileBytesMax {
                 throw TLSError(.file, "\(path) is larger than \(TLSLimits.fileBytesMax) bytes")
@@ -49,7 +52,7 @@ package enum SecretFile {
         }
     }
 
-    /// Writes a file atomically, for its owner alone if it is secret. Throws `file`.
+    /// Writes a file atomically. Only its owner can read a secret file. Throws `file`.
     package static func write(_ content: [UInt8], to path: String, isSecret: Bool) throws(TLSError) {
         try write(content, to: path, mode: isSecret ? 0o600 : 0o644)
     }
@@ -60,6 +63,7 @@ package enum SecretFile {
         unlink(temporary)
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw failure("cannot create", temporary) }
+
         var written = 0
         while written < content.count {
             let count = content[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
@@ -72,6 +76,7 @@ package enum SecretFile {
             }
             written += count
         }
+
         // The umask reduces the mode that is passed to `open`. A key must have exactly the requested mode.
         let complete = fchmod(descriptor, mode) == 0 && fsync(descriptor) == 0
         close(descriptor)

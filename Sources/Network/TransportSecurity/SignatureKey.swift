@@ -65,8 +65,9 @@ package final class SignatureKey: Sendable {
     /// - Throws: `key` when no key is given, or it does not suit the algorithm, or the two do not belong together.
     package init(_ algorithm: Algorithm, privateKeyFile: String, publicKeyFile: String) throws(TLSError) {
         self.algorithm = algorithm
+
         if algorithm.family == .hmac {
-            // The message omits the name, because people write the secret itself in its place.
+            // The message omits the file's name, because people put the secret itself there by mistake.
             guard let secret = privateKeyFile.isEmpty ? [] : try? SecretFile.read(privateKeyFile) else {
                 throw TLSError(.file, "priv-key names no file that can be read: the secret belongs in a file")
             }
@@ -77,6 +78,7 @@ package final class SignatureKey: Sendable {
             (self.key, canSign) = (key, true)
             return
         }
+
         let publicKey = publicKeyFile.isEmpty ? nil : try Self.publicKey(inFile: publicKeyFile)
         canSign = !privateKeyFile.isEmpty
         guard canSign else {
@@ -85,6 +87,7 @@ package final class SignatureKey: Sendable {
             try check()
             return
         }
+
         defer { EVP_PKEY_free(publicKey) }
         key = try TLSContext.privateKey(inFile: privateKeyFile)
         try check()
@@ -95,6 +98,7 @@ package final class SignatureKey: Sendable {
 
     deinit { EVP_PKEY_free(key) }
 
+    /// Checks that the type of the key suits the algorithm.
     private func check() throws(TLSError) {
         let kind = EVP_PKEY_get_base_id(key)
         let suits =
@@ -115,6 +119,7 @@ package final class SignatureKey: Sendable {
         }
         ERR_clear_error()
         if let key { return key }
+
         let certificates = try TLSContext.certificates(inFile: file)
         defer { certificates.forEach { X509_free($0) } }
         guard let key = X509_get_pubkey(certificates[0]) else {
@@ -129,11 +134,14 @@ package final class SignatureKey: Sendable {
     package func sign(_ text: [UInt8]) -> [UInt8]? {
         guard canSign, let state = EVP_MD_CTX_new() else { return nil }
         defer { EVP_MD_CTX_free(state) }
+
+        // The first call of `EVP_DigestSign` only returns the maximum length of the signature.
         var options: OpaquePointer?
         var count = 0
         guard EVP_DigestSignInit(state, &options, algorithm.digest, nil, key) == 1, set(options, forSigning: true),
             EVP_DigestSign(state, nil, &count, text, text.count) == 1
         else { return failed(nil) }
+
         var signature = [UInt8](repeating: 0, count: count)
         guard EVP_DigestSign(state, &signature, &count, text, text.count) == 1 else { return failed(nil) }
         signature.removeLast(signature.count - count)
@@ -145,9 +153,11 @@ package final class SignatureKey: Sendable {
             guard let right = sign(text), right.count == signature.count else { return false }
             return CRYPTO_memcmp(right, signature, right.count) == 0
         }
+
         let encoded = algorithm.family == .ellipticCurve ? structured(signature) : signature
         guard let encoded, let state = EVP_MD_CTX_new() else { return false }
         defer { EVP_MD_CTX_free(state) }
+
         var options: OpaquePointer?
         guard EVP_DigestVerifyInit(state, &options, algorithm.digest, nil, key) == 1, set(options, forSigning: false),
             EVP_DigestVerify(state, encoded, encoded.count, text, text.count) == 1
@@ -155,6 +165,7 @@ package final class SignatureKey: Sendable {
         return true
     }
 
+    /// Empties OpenSSL's queue of errors, so that no later call reports them, and returns `result`.
     private func failed<Result>(_ result: Result) -> Result {
         ERR_clear_error()
         return result
@@ -169,15 +180,17 @@ package final class SignatureKey: Sendable {
             && EVP_PKEY_CTX_set_rsa_pss_saltlen(options, saltLength) == 1
     }
 
-    // MARK: Elliptic curves: tokens hold two numbers of fixed length, OpenSSL wants them in a structure
+    // MARK: Signatures of elliptic curves
 
     private var numberBytes: Int32 { (algorithm.curveBits + 7) / 8 }
 
+    /// Converts OpenSSL's DER signature to the form of a token: two numbers of fixed length.
     private func plain(_ signature: [UInt8]) -> [UInt8]? {
         signature.withUnsafeBufferPointer { bytes in
             var cursor = bytes.baseAddress
             guard let parsed = d2i_ECDSA_SIG(nil, &cursor, bytes.count) else { return failed(nil) }
             defer { ECDSA_SIG_free(parsed) }
+
             var numbers = [UInt8](repeating: 0, count: 2 * Int(numberBytes))
             let isWhole = numbers.withUnsafeMutableBufferPointer { target in
                 let start = target.baseAddress!
@@ -188,9 +201,11 @@ package final class SignatureKey: Sendable {
         }
     }
 
+    /// Converts the two numbers of a token's signature to the DER structure that OpenSSL expects.
     private func structured(_ numbers: [UInt8]) -> [UInt8]? {
         guard numbers.count == 2 * Int(numberBytes), let signature = ECDSA_SIG_new() else { return nil }
         defer { ECDSA_SIG_free(signature) }
+
         let isSet = numbers.withUnsafeBufferPointer { bytes in
             let start = bytes.baseAddress!
             return ECDSA_SIG_set0(
@@ -198,6 +213,7 @@ package final class SignatureKey: Sendable {
                 == 1
         }
         guard isSet else { return nil }
+
         var encoded = [UInt8](repeating: 0, count: Int(i2d_ECDSA_SIG(signature, nil)))
         encoded.withUnsafeMutableBufferPointer { target in
             var cursor = target.baseAddress

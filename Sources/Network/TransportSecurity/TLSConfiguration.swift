@@ -110,6 +110,7 @@ package struct TLSConfiguration: Sendable, Equatable {
         if minimumVersion == .tls13, !cipherSuites.isEmpty {
             throw TLSError(.configuration, "cipher suites cannot be configured when only TLS1.3 is enabled")
         }
+
         if (certificateFile == nil) != (keyFile == nil) {
             let key = keyFile.map { FileForm.isContent($0) ? "(hidden)" : $0 } ?? ""
             throw TLSError(
@@ -122,6 +123,7 @@ package struct TLSConfiguration: Sendable, Equatable {
         if role == .server, verification != .none, trustedCAFile == nil {
             throw TLSError(.configuration, "client certificates cannot be verified without a trusted CA file")
         }
+
         if !allowedHostnames.isEmpty, !allowedCommonNames.isEmpty {
             throw TLSError(
                 .configuration,
@@ -131,6 +133,7 @@ package struct TLSConfiguration: Sendable, Equatable {
         for name in applicationProtocols where name.utf8.isEmpty || name.utf8.count > 255 {
             throw TLSError(.configuration, "ALPN name \"\(name)\" is not 1 to 255 bytes long")
         }
+
         try Self.check(cipherSuites: cipherSuites)
     }
 

@@ -11,11 +11,13 @@ extension TLSContext {
         guard let certificateFile = configuration.certificateFile, let keyFile = configuration.keyFile else {
             return nil
         }
+
         let chain = try certificates(inFile: certificateFile)
         defer { chain.forEach { X509_free($0) } }
         if SSL_CTX_use_certificate(context, chain[0]) != 1 {
             throw .fromLibrary(.certificate, "\(certificateFile) cannot be used")
         }
+
         for authority in chain.dropFirst() {
             X509_up_ref(authority)
             if martlet_ctx_add_chain_certificate(context, authority) != 1 {
@@ -23,6 +25,7 @@ extension TLSContext {
                 throw .fromLibrary(.certificate, "\(certificateFile): a certificate of the chain cannot be used")
             }
         }
+
         let key = try privateKey(inFile: keyFile)
         defer { EVP_PKEY_free(key) }
         if X509_check_private_key(chain[0], key) != 1 {
@@ -30,6 +33,7 @@ extension TLSContext {
             throw TLSError(.key, "the key in \(keyFile) does not belong to the certificate in \(certificateFile)")
         }
         if SSL_CTX_use_PrivateKey(context, key) != 1 { throw .fromLibrary(.key, "\(keyFile) cannot be used") }
+
         return try PeerCertificate(chain[0])
     }
 
@@ -43,6 +47,7 @@ extension TLSContext {
             }
             return
         }
+
         let authorities = try certificates(inFile: file)
         defer { authorities.forEach { X509_free($0) } }
         for authority in authorities {
@@ -59,6 +64,7 @@ extension TLSContext {
     static func loadRevoked(_ file: String?) throws(TLSError) -> Set<[UInt8]> {
         guard let file else { return [] }
         let content = try SecretFile.read(file)
+
         let lists = try SecretFile.withBIO(content) { (bio) throws(TLSError) -> [OpaquePointer] in
             var lists: [OpaquePointer] = []
             while let list = PEM_read_bio_X509_CRL(bio, nil, refusePassword, nil) { lists.append(list) }
@@ -73,6 +79,8 @@ extension TLSContext {
             defer { lists.forEach { X509_CRL_free($0) } }
             return lists.reduce(into: []) { $0.formUnion(serials(of: $1)) }
         }
+
+        // The file is not valid PEM, so try DER.
         let single = try SecretFile.withBIO(content) { (bio) throws(TLSError) -> OpaquePointer? in
             d2i_X509_CRL_bio(bio, nil)
         }
@@ -101,6 +109,7 @@ extension TLSContext {
                 ERR_clear_error()
                 return found
             }
+
             found.forEach { X509_free($0) }
             throw FileForm.refusal(of: content, in: file, wanted: .certificate)
         }

@@ -22,10 +22,12 @@ package final class TLSContext: @unchecked Sendable {
     /// Loads all files of `configuration`. Throws `configuration`, `file`, `certificate`, `key` or `library`.
     package init(_ configuration: TLSConfiguration) throws(TLSError) {
         try configuration.validate()
+
         let isServer = configuration.role == .server
         guard let pointer = SSL_CTX_new(isServer ? TLS_server_method() : TLS_client_method()) else {
             throw .fromLibrary(.library, "cannot create a TLS context")
         }
+
         do throws(TLSError) {
             try Self.setOptions(pointer, configuration)
             certificate = try Self.loadIdentity(pointer, configuration)
@@ -38,8 +40,10 @@ package final class TLSContext: @unchecked Sendable {
             SSL_CTX_free(pointer)
             throw error
         }
+
         self.pointer = pointer
         self.configuration = configuration
+
         let names = configuration.applicationProtocols.map { Array($0.utf8) }
         protocolList = names.flatMap { [UInt8($0.count)] + $0 }
         protocolMemory = .allocate(capacity: 1)
@@ -63,19 +67,23 @@ package final class TLSContext: @unchecked Sendable {
         guard martlet_ctx_set_versions(context, minimum.number, maximum.number) == 1 else {
             throw .fromLibrary(.configuration, "this OpenSSL refuses the TLS versions")
         }
+
         if let list = suites.tls12, SSL_CTX_set_cipher_list(context, list) != 1 {
             throw .fromLibrary(.configuration, "this OpenSSL refuses the cipher suites \(list)")
         }
         if SSL_CTX_set_ciphersuites(context, suites.tls13) != 1 {
             throw .fromLibrary(.configuration, "this OpenSSL refuses the cipher suites \(suites.tls13)")
         }
+
         martlet_ctx_set_defaults(context)
         // Level 1 has Go's limits: RSA keys from 1024 bits on, and no signatures with SHA-1. Distributions set others.
         SSL_CTX_set_security_level(context, 1)
+
         var mode = SSL_VERIFY_NONE
         if configuration.verifiesPeer { mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT }
         if configuration.verification == .optionalClientCertificate { mode |= SSL_VERIFY_PEER }
         SSL_CTX_set_verify(context, mode, PeerVerifier.callback)
+
         if let parameters = SSL_CTX_get0_param(context) {
             // As in Go, the CA file may have an intermediate CA. Its own issuer is then not needed.
             X509_VERIFY_PARAM_set_flags(parameters, UInt(X509_V_FLAG_PARTIAL_CHAIN))
@@ -93,6 +101,7 @@ package final class TLSContext: @unchecked Sendable {
             guard let argument, let offered, let chosen, let chosenCount else { return SSL_TLSEXT_ERR_ALERT_FATAL }
             let ours = argument.assumingMemoryBound(to: ProtocolList.self).pointee.names
             let theirs = UnsafeBufferPointer(start: offered, count: Int(offeredCount))
+
             for name in ours {
                 var index = 0
                 while index < theirs.count {

@@ -46,6 +46,7 @@ package final class TLSContextSource: Sendable {
     ) throws(TLSError) {
         let signatures = Self.signatures(of: configuration)
         let context = try TLSContext(configuration)
+
         self.configuration = configuration
         self.checkInterval = checkInterval
         self.now = now
@@ -64,6 +65,7 @@ package final class TLSContextSource: Sendable {
             state.nextCheck = time + checkInterval
             return true
         }
+
         if isDue {
             let signatures = Self.signatures(of: configuration)
             // After an error, load the files again even if they have not changed. The cause may be elsewhere, such as
@@ -72,6 +74,7 @@ package final class TLSContextSource: Sendable {
             if mustLoad { _ = load() }
             state.withLockedValue { $0.isChecking = false }
         }
+
         return state.withLockedValue { $0.context }
     }
 
@@ -94,7 +97,7 @@ package final class TLSContextSource: Sendable {
 
     private func load() -> TLSError? {
         let (event, error) = loading.withLock { () -> (Event?, TLSError?) in
-            // Taken before the files are read, so that the next check detects a change during the read.
+            // The signatures are taken first, so that the next check detects a change during the read.
             let signatures = Self.signatures(of: configuration)
             do throws(TLSError) {
                 let context = try TLSContext(configuration)
@@ -117,6 +120,7 @@ package final class TLSContextSource: Sendable {
                 return (isNew ? .failed(error) : nil, error)
             }
         }
+
         if let event { report(event) }
         return error
     }

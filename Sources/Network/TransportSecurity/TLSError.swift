@@ -41,7 +41,7 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: Code
     /// A sentence for the log. It names the file or the certificate.
     package var message: String
-    /// Set if a trusted CA has signed the peer's certificate, but its time is over.
+    /// The peer's certificate, if a trusted CA has signed it but it has expired.
     package var expired: Expired?
     /// True if no trusted CA has signed the peer's certificate.
     package var isOfUnknownCA = false
@@ -70,6 +70,7 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
         let error = ERR_get_error()
         ERR_clear_error()
         if error == 0 { return ("no reason given", 0) }
+
         let alert = martlet_error_alert(error)
         if alert != 0 { return (alertText(alert), alert) }
         if let text = ERR_reason_error_string(error) { return (String(cString: text), 0) }

@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// Reports why TLS ended a connection, and passes the error on. Add it after the `TLSHandler`. The HTTP handlers after
+/// Reports why TLS closed a connection, and passes the error on. Add it after the `TLSHandler`. The HTTP handlers after
 /// it do not know TLS errors. `failed` is called on the connection's event loop.
 package final class TLSFailureObserver: ChannelInboundHandler {
     package typealias InboundIn = ByteBuffer

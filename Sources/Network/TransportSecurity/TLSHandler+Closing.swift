@@ -22,15 +22,18 @@ extension TLSHandler {
             promise?.fail(ChannelError.outputClosed)
             return
         }
+
         sealPending(context)
         guard phase == .open else {
             promise?.fail(ChannelError.ioOnClosedChannel)
             return
         }
+
         isOutputClosed = true
         var output = ByteBuffer()
         session?.close(into: &output)
         if session?.hasReceivedCloseNotify == true { return send(context, lastBytes: output, promise: promise) }
+
         let sent = context.eventLoop.makePromise(of: Void.self)
         sent.futureResult.assumeIsolated().whenComplete { _ in context.close(mode: .output, promise: promise) }
         context.writeAndFlush(wrapOutboundOut(output), promise: sent)
@@ -44,10 +47,11 @@ extension TLSHandler {
         send(context, lastBytes: output, promise: promise)
     }
 
-    /// Ends the connection because of `error`: sends the alert, or an answer in plaintext, reports the error to the
-    /// next handlers, and closes. Does nothing if the connection is already closing.
+    /// Closes the connection because of `error`, after it has reported the error to the next handlers and sent the
+    /// alert or a plaintext response. Does nothing if the connection is already closing.
     func fail(_ context: ChannelHandlerContext, _ error: TLSError, lastBytes: ByteBuffer = ByteBuffer()) {
         guard phase != .closing, phase != .closed else { return }
+
         phase = .closing
         release(error)
         context.fireErrorCaught(error)
@@ -57,11 +61,13 @@ extension TLSHandler {
     private func send(_ context: ChannelHandlerContext, lastBytes: ByteBuffer, promise: EventLoopPromise<Void>?) {
         if let promise { closePromises.append(promise) }
         if phase == .closed { return finishClosing(context) }
+
         phase = .closing
         release(ChannelError.ioOnClosedChannel)
         deadline = schedule(context, milliseconds: limits.closeTimeoutMilliseconds) { handler, context in
             handler.finishClosing(context)
         }
+
         let sent = context.eventLoop.makePromise(of: Void.self)
         sent.futureResult.assumeIsolated().whenComplete { _ in self.finishClosing(context) }
         // This write completes after all earlier ones, even if it is empty.
@@ -71,12 +77,14 @@ extension TLSHandler {
     private func finishClosing(_ context: ChannelHandlerContext) {
         deadline?.cancel()
         deadline = nil
+
         let promises = closePromises
         closePromises = []
         if phase == .closed {
             promises.forEach { $0.succeed(()) }
             return
         }
+
         phase = .closed
         var first: EventLoopPromise<Void>?
         for promise in promises {
@@ -88,16 +96,18 @@ extension TLSHandler {
     package func channelInactive(context: ChannelHandlerContext) {
         let before = phase
         let error = endError()
+
         phase = .closed
         release(error ?? ChannelError.ioOnClosedChannel)
         finishClosing(context)
+
         if let error, before == .handshaking || before == .open { context.fireErrorCaught(error) }
         context.fireChannelInactive()
     }
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
-            // The end of the TCP stream. Without an earlier close_notify, the data may be incomplete.
+            // The TCP stream has ended. Without an earlier close_notify, the data may be incomplete.
             if let error = endError(), phase == .handshaking || phase == .open { fail(context, error) }
             return
         }
@@ -128,6 +138,7 @@ extension TLSHandler {
     private func release(_ error: any Error) {
         deadline?.cancel()
         deadline = nil
+
         let writes = pending
         pending = []
         pendingBytes = 0

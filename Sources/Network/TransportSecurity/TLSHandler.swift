@@ -45,7 +45,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     var pendingBytes = 0
     var flushAfterHandshake = false
     var isOutputClosed = false
-    /// Completed when the channel has closed.
+    /// These promises are completed when the channel has closed.
     var closePromises: [EventLoopPromise<Void>] = []
     var deadline: Scheduled<Void>?
     /// True if the current read cycle has passed data to the next handlers. If not, the channel must read again.
@@ -75,7 +75,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         self.allowsHalfClosure = allowsHalfClosure
     }
 
-    // MARK: - Beginning
+    // MARK: - Starting
 
     package func handlerAdded(context: ChannelHandlerContext) {
         if context.channel.isActive { start(context) }
@@ -88,14 +88,17 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func start(_ context: ChannelHandlerContext) {
         if phase != .idle { return }
+
         phase = .handshaking
         detector = PlaintextDetector(role: source.configuration.role)
+
         deadline = schedule(context, milliseconds: limits.handshakeTimeoutMilliseconds) { handler, context in
             if handler.phase != .handshaking { return }
             let error = handler.detector?.atEnd()
             let seconds = Double(handler.limits.handshakeTimeoutMilliseconds) / 1000
             handler.fail(context, error ?? TLSError(.handshakeTimeout, "no handshake within \(seconds) s"))
         }
+
         var output = ByteBuffer()
         do throws(TLSError) {
             session = try TLSSession(context: source.current(), serverName: serverName, knownKey: knownKey)
@@ -103,6 +106,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         } catch {
             return fail(context, error)
         }
+
         if output.readableBytes > 0 { context.writeAndFlush(wrapOutboundOut(output), promise: nil) }
     }
 
@@ -110,21 +114,25 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard phase == .handshaking || phase == .open else { return }
+
         var input = unwrapInboundIn(data)
         if detector != nil {
             if acceptsPlaintext, PlaintextDetector.isPlaintext(firstOf: input) { return removeTLS(context, data) }
             if !passesDetector(context, input) { return }
         }
+
         plaintext.clear(minimumCapacity: input.readableBytes)
         var output = ByteBuffer()
         let wasHandshaking = phase == .handshaking
         guard let event = session?.receive(&input, plaintext: &plaintext, output: &output) else { return }
 
         if case .failed(let error) = event {
+            // The records before the invalid one are still delivered.
             if wasHandshaking, session?.phase == .open { complete(context) }
             deliver(context)
             return fail(context, error, lastBytes: output)
         }
+
         if output.readableBytes > 0, !sendControl(context, output, isHandshake: wasHandshaking) { return }
         if wasHandshaking, session?.phase == .open { complete(context) }
         deliver(context)
@@ -132,13 +140,13 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
-        // If autoRead is off, a read that brought only a part of a record would leave the reader without an answer.
+        // If autoRead is off, the next handlers would wait forever after a read that brought only a part of a record.
         if !hasDelivered, phase == .handshaking || phase == .open { context.read() }
         hasDelivered = false
         context.fireChannelReadComplete()
     }
 
-    /// Returns whether the bytes should be passed to OpenSSL. If not, the detector has kept them or ended the
+    /// Returns whether the bytes should be passed to OpenSSL. If not, the detector has kept them or closed the
     /// connection.
     private func passesDetector(_ context: ChannelHandlerContext, _ input: ByteBuffer) -> Bool {
         switch detector?.inspect(input) {
@@ -156,6 +164,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func removeTLS(_ context: ChannelHandlerContext, _ data: NIOAny) {
         deadline?.cancel()
         deadline = nil
+
         context.fireUserInboundEventTriggered(TLSDeclined())
         let pipeline = context.pipeline.syncOperations
         pipeline.removeHandler(context: context, promise: nil)
@@ -164,6 +173,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func deliver(_ context: ChannelHandlerContext) {
         if plaintext.readableBytes == 0 || phase != .open { return }
+
         hasDelivered = true
         let bytes = plaintext
         if bytes.capacity > TLSLimits.keptBufferBytesMax { plaintext = ByteBuffer() }
@@ -171,7 +181,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Sends OpenSSL's own records, such as handshake messages and key updates. Returns false if the peer causes too
-    /// many answers without reading them.
+    /// many responses without reading them.
     private func sendControl(_ context: ChannelHandlerContext, _ output: ByteBuffer, isHandshake: Bool) -> Bool {
         if !isHandshake, !context.channel.isWritable {
             unwritableControlBytes += output.readableBytes
@@ -182,16 +192,20 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         } else {
             unwritableControlBytes = 0
         }
+
         context.writeAndFlush(wrapOutboundOut(output), promise: nil)
         return true
     }
 
+    /// Announces the completed handshake to the next handlers, and sends the writes that were flushed before it.
     private func complete(_ context: ChannelHandlerContext) {
         guard let summary = session?.summary() else { return }
+
         phase = .open
         deadline?.cancel()
         deadline = nil
         context.fireUserInboundEventTriggered(summary)
+
         if flushAfterHandshake, phase == .open {
             sealPending(context)
             context.flush()
@@ -215,9 +229,11 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             promise?.fail(isOutputClosed ? ChannelError.outputClosed : ChannelError.ioOnClosedChannel)
             return
         }
+
         let bytes = unwrapOutboundIn(data)
         pending.append(PendingWrite(bytes: bytes, promise: promise))
         pendingBytes += bytes.readableBytes
+
         if phase == .open {
             if pendingBytes >= limits.unsealedBytesMax { sealPending(context) }
         } else if pendingBytes > limits.handshakePendingBytesMax {
@@ -237,6 +253,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Encrypts all pending writes and passes the records to the channel, usually in one buffer.
     func sealPending(_ context: ChannelHandlerContext) {
         if pending.isEmpty { return }
+
         ciphertext.clear()
         if pending.count == 1 {
             let write = pending.removeLast()
@@ -244,15 +261,18 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             let error = sealWhole(context, write.bytes)
             return finishSealing(context, error, promise: write.promise)
         }
+
         let writes = pending
         pending.removeAll(keepingCapacity: writes.count <= 64)
         pendingBytes = 0
+
         var error: TLSError?
         gathered.clear()
         for (index, write) in writes.enumerated() where error == nil {
             error = gather(context, write.bytes, isLast: index == writes.count - 1)
         }
         if gathered.capacity > TLSLimits.recordBytesMax { gathered = ByteBuffer() }
+
         finishSealing(context, error, promise: combined(context, writes))
     }
 
@@ -265,6 +285,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
                     passCiphertext(context, promise: nil)
                     ciphertext.clear()
                 }
+
                 let step = UnsafeRawBufferPointer(rebasing: rest.prefix(limits.sealedBatchBytesMax))
                 if let error = session?.seal(step, into: &ciphertext) { return error }
                 rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(step.count))
@@ -284,6 +305,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 if let error = sealWhole(context, direct) { return error }
                 continue
             }
+
             let count = min(TLSLimits.recordBytesMax - gathered.readableBytes, bytes.readableBytes)
             guard var part = bytes.readSlice(length: count) else { return nil }
             gathered.writeBuffer(&part)
@@ -292,6 +314,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 gathered.clear()
             }
         }
+
         if isLast, gathered.readableBytes > 0 { return sealWhole(context, gathered) }
         return nil
     }
@@ -304,7 +327,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         passCiphertext(context, promise: promise)
     }
 
-    /// The channel shares the buffer until its flush, so clearing it here would allocate a new one.
+    /// Writes the ciphertext to the channel. The channel shares the buffer until its flush, so clearing the buffer here
+    /// would allocate a new one.
     private func passCiphertext(_ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?) {
         let bytes = ciphertext
         if bytes.capacity > TLSLimits.keptBufferBytesMax { ciphertext = ByteBuffer() }

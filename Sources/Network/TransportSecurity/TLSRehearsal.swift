@@ -8,6 +8,7 @@ package enum TLSRehearsal {
         var accepting = try TLSSession(context: TLSContext(server))
         var dialling = try TLSSession(context: TLSContext(client), serverName: serverName)
         var (toServer, toClient, plaintext) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
+
         try check(dialling.start(into: &toServer))
         while toServer.readableBytes > 0 {
             try check(accepting.receive(&toServer, plaintext: &plaintext, output: &toClient))
@@ -15,8 +16,8 @@ package enum TLSRehearsal {
         }
     }
 
-    /// Returns whether certificates from a CA in `file` can be valid for those who trust `trustedFile`: the CA is in
-    /// both files, or a trusted CA has signed it.
+    /// Returns whether a peer that trusts `trustedFile` can accept certificates from a CA in `file`: the CA is in both
+    /// files, or a trusted CA has signed it.
     package static func trusts(_ trustedFile: String, authoritiesOf file: String) throws(TLSError) -> Bool {
         let trusted = try TLSContext.certificates(inFile: trustedFile)
         defer { trusted.forEach { X509_free($0) } }
@@ -25,6 +26,7 @@ package enum TLSRehearsal {
             others.forEach { X509_free($0) }
             ERR_clear_error()
         }
+
         return trusted.contains { authority in
             let key = X509_get0_pubkey(authority)
             return others.contains { EVP_PKEY_eq(X509_get0_pubkey($0), key) == 1 || X509_verify($0, key) == 1 }

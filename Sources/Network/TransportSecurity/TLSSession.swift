@@ -36,7 +36,7 @@ struct TLSSession: ~Copyable {
     private let io: UnsafeMutablePointer<martlet_tls_io>
     /// OpenSSL writes here while no caller provides a buffer. The size is `TLSLimits.controlRoomBytes`.
     private let controlRoom: UnsafeMutablePointer<UInt8>
-    /// Retained, because OpenSSL has pointers to these two objects.
+    /// The session retains these two objects, because OpenSSL has pointers to them.
     private let context: TLSContext
     private let verifier: PeerVerifier
 
@@ -53,6 +53,7 @@ struct TLSSession: ~Copyable {
         if role == .client, context.configuration.verifiesPeer, policy.expectedHost == nil {
             throw TLSError(.configuration, "a TLS client needs the server's name to verify its certificate")
         }
+
         guard let method = Self.bioMethod, let ssl = SSL_new(context.pointer) else {
             throw .fromLibrary(.library, "cannot create a TLS connection")
         }
@@ -65,6 +66,7 @@ struct TLSSession: ~Copyable {
             BIO_free(bio)
             throw failure
         }
+
         self.role = role
         self.ssl = ssl
         self.context = context
@@ -72,6 +74,7 @@ struct TLSSession: ~Copyable {
         io = .allocate(capacity: 1)
         io.initialize(to: martlet_tls_io())
         controlRoom = .allocate(capacity: TLSLimits.controlRoomBytes)
+
         BIO_set_data(bio, io)
         // One reference is enough for reading and writing. The SSL object frees it.
         SSL_set_bio(ssl, bio, bio)
@@ -94,6 +97,7 @@ struct TLSSession: ~Copyable {
                 return .fromLibrary(.configuration, "\"\(host)\" cannot be a server name")
             }
         }
+
         if !context.protocolList.isEmpty,
             SSL_set_alpn_protos(ssl, context.protocolList, UInt32(context.protocolList.count)) != 0
         {
@@ -116,6 +120,7 @@ struct TLSSession: ~Copyable {
             input.moveReaderIndex(to: input.writerIndex)
             return .none
         }
+
         var event = Event.none
         let count = input.readableBytes
         // The memory of the input is valid only in this closure, so all calls are inside.
@@ -127,6 +132,7 @@ struct TLSSession: ~Copyable {
             io.pointee.input = nil
             io.pointee.input_count = 0
         }
+
         input.moveReaderIndex(forwardBy: count)
         return event
     }
@@ -141,6 +147,7 @@ struct TLSSession: ~Copyable {
                 return io.pointee.output_count
             }
             lendControlRoom()
+
             switch status {
             case SSL_ERROR_NONE:
                 phase = .open
@@ -155,6 +162,7 @@ struct TLSSession: ~Copyable {
     private mutating func decrypt(into plaintext: inout ByteBuffer, output: inout ByteBuffer) -> Event {
         let (ssl, io) = (self.ssl, self.io)
         lendControlRoom()
+
         while true {
             var status: Int32 = 0
             let wanted = min(max(io.pointee.input_count, 256), TLSLimits.recordBytesMax)
@@ -164,6 +172,7 @@ struct TLSSession: ~Copyable {
                 return status == SSL_ERROR_NONE ? count : 0
             }
             if io.pointee.output_count > 0 { takeControl(into: &output) }
+
             switch status {
             case SSL_ERROR_NONE:
                 // Avoid another call that would find nothing: all input is read, and no decrypted data is waiting.
@@ -185,9 +194,11 @@ struct TLSSession: ~Copyable {
     mutating func seal(_ plaintext: UnsafeRawBufferPointer, into output: inout ByteBuffer) -> TLSError? {
         guard phase == .open, !hasSentCloseNotify else { return TLSError(.record, "write on a closed TLS connection") }
         if plaintext.count == 0 { return nil }
+
         let (ssl, io) = (self.ssl, self.io)
         let records = plaintext.count / TLSLimits.recordBytesMax + 1
         let room = plaintext.count + records * TLSLimits.recordOverheadBytesMax
+
         while true {
             var status: Int32 = 0
             var count = 0
@@ -197,6 +208,7 @@ struct TLSSession: ~Copyable {
                 return io.pointee.output_count
             }
             lendControlRoom()
+
             switch status {
             case SSL_ERROR_NONE: return nil
             case SSL_ERROR_WANT_WRITE: continue
@@ -211,6 +223,7 @@ struct TLSSession: ~Copyable {
     mutating func close(into output: inout ByteBuffer) {
         guard phase == .open, !hasSentCloseNotify else { return }
         hasSentCloseNotify = true
+
         lendControlRoom()
         _ = martlet_ssl_shutdown(ssl)
         takeControl(into: &output)
@@ -224,6 +237,7 @@ struct TLSSession: ~Copyable {
         SSL_get0_alpn_selected(ssl, &start, &count)
         let name = UnsafeBufferPointer(start: start, count: Int(count))
         let cipher = SSL_CIPHER_get_name(SSL_get_current_cipher(ssl)).map { String(cString: $0) } ?? ""
+
         return TLSHandshakeCompleted(
             negotiatedProtocol: name.isEmpty ? nil : String(decoding: name, as: UTF8.self),
             version: TLSVersion(number: SSL_version(ssl)) ?? .tls12,
@@ -252,10 +266,11 @@ struct TLSSession: ~Copyable {
 
     // MARK: - Failure
 
-    /// Ends the session. The reason is the verifier's refusal, the peer's alert, or OpenSSL's error.
+    /// Marks the session as failed. The reason is the verifier's refusal, the peer's alert, or OpenSSL's error.
     private mutating func fail() -> Event {
         let wasHandshaking = phase == .handshaking
         phase = .failed
+
         let (text, alert) = TLSError.takeReason()
         if let refusal = verifier.refusal { return .failed(refusal) }
         if alert & 0xff == SSL3_AD_CERTIFICATE_EXPIRED {
@@ -263,6 +278,7 @@ struct TLSSession: ~Copyable {
             return .failed(TLSError(.alert, "remote error: tls: \(text) (\(clocks))"))
         }
         if alert != 0 { return .failed(TLSError(.alert, "remote error: tls: \(text)")) }
+
         if !wasHandshaking { return .failed(TLSError(.record, "bad record: \(text)")) }
         if role == .server, context.configuration.verifiesPeer, SSL_get0_peer_certificate(ssl) == nil,
             text == "peer did not return a certificate"

@@ -30,7 +30,7 @@ package struct TLSLimits: Sendable, Equatable {
     package var unsealedBytesMax: Int = 64 << 10
     /// The maximum size of one buffer of ciphertext. A larger flush uses several buffers.
     package var sealedBatchBytesMax: Int = 256 << 10
-    /// The maximum size of answers (key updates) that wait for a blocked channel. With more, the connection is closed.
+    /// The maximum size of the key updates that wait for a blocked channel. With more, the connection is closed.
     package var controlBytesMax: Int = 64 << 10
 
     package init() {}
