@@ -59,8 +59,9 @@ package final class CertificateAuthority {
     /// name verify the same certificates. Throws `file` or `key`.
     package convenience init(commonName: String, keyFile: String) throws(TLSError) {
         var request = CertificateRequest(commonName: commonName, validitySeconds: 0)
-        // RFC 5280, 4.1.2.5: the last second of 9999 means that there is no end.
-        (request.notBefore, request.notAfter) = (0, 253_402_300_799)
+        request.notBefore = 0
+        // RFC 5280, 4.1.2.5: the last second of 9999 means that the certificate never expires.
+        request.notAfter = 253_402_300_799
         try self.init(request, key: try TLSContext.privateKey(inFile: keyFile))
 
         // A damaged private key still loads, but produces signatures that nobody accepts.

@@ -56,9 +56,10 @@ enum CertificateBuilder {
 
         do throws(TLSError) {
             try fill(certificate, request, key: key, issuer: issuer)
-            for (kind, value) in extensions
-            where martlet_add_extension(certificate, issuer?.certificate ?? certificate, kind, value) != 1 {
-                throw .fromLibrary(.configuration, "cannot add the extension \"\(value)\"")
+            for (kind, value) in extensions {
+                guard martlet_add_extension(certificate, issuer?.certificate ?? certificate, kind, value) == 1 else {
+                    throw .fromLibrary(.configuration, "cannot add the extension \"\(value)\"")
+                }
             }
             guard X509_sign(certificate, issuer?.key ?? key, EVP_sha256()) > 0 else {
                 throw .fromLibrary(.library, "cannot sign a certificate")
@@ -104,8 +105,8 @@ enum CertificateBuilder {
         var entries: [String] = []
         for host in hosts {
             if let address = HostName.address(host) {
-                let isShort = address.starts(with: [UInt8](repeating: 0, count: 10) + [0xff, 0xff])
-                entries.append("IP:" + HostName.text(isShort ? Array(address.suffix(4)) : address))
+                let isIPv4 = address.starts(with: [UInt8](repeating: 0, count: 10) + [0xff, 0xff])
+                entries.append("IP:" + HostName.text(isIPv4 ? Array(address.suffix(4)) : address))
             } else if !host.isEmpty, host.utf8.allSatisfy(isHostByte) {
                 entries.append("DNS:" + host)
             } else {

@@ -11,7 +11,9 @@ enum FileForm {
         let unknown = TLSError.fromLibrary(code, "\(file) contains no readable \(wanted.rawValue)")
         defer { ERR_clear_error() }
 
-        let form = content.first == 0x30 ? binaryForm(content, file, wanted) : textForm(content, file, wanted)
+        // Every DER file begins with the tag of a sequence.
+        let isDER = content.first == 0x30
+        let form = isDER ? binaryForm(content, file, wanted) : textForm(content, file, wanted)
         return form.map { TLSError(code, "\(file) \($0)") } ?? unknown
     }
 
@@ -48,7 +50,8 @@ enum FileForm {
     /// Describes what is wrong with a text file. Returns nil if it has none of the known mistakes.
     private static func textForm(_ content: [UInt8], _ file: String, _ wanted: Wanted) -> String? {
         if content.isEmpty { return "is empty" }
-        if content.starts(with: [0xFF, 0xFE]) || content.starts(with: [0xFE, 0xFF]) {
+        let hasByteOrderMark = content.starts(with: [0xFF, 0xFE]) || content.starts(with: [0xFE, 0xFF])
+        if hasByteOrderMark {
             return "is in UTF-16: convert it with `iconv -f utf-16 -t ascii \(file)`"
         }
         if content.starts(with: encodedStart) { return "is PEM in Base64: decode it with `base64 -d \(file)`" }

@@ -15,8 +15,8 @@ enum HostName {
         var bytes = [UInt8](repeating: 0, count: 16)
         if inet_pton(AF_INET6, string, &bytes) == 1 { return bytes }
 
-        var short = [UInt8](repeating: 0, count: 4)
-        if inet_pton(AF_INET, string, &short) == 1 { return mapped(short) }
+        var ipv4 = [UInt8](repeating: 0, count: 4)
+        if inet_pton(AF_INET, string, &ipv4) == 1 { return mapped(ipv4) }
         return nil
     }
 
@@ -63,7 +63,8 @@ enum HostName {
     /// Returns whether a name is valid. Its labels consist of letters, digits, underscores and hyphens; a hyphen must
     /// not come first. A host may end in a dot. The first label of a pattern may be `*`, if others follow.
     private static func isValid(_ name: [UInt8], isPattern: Bool) -> Bool {
-        let name = !isPattern && name.last == UInt8(ascii: ".") ? name.dropLast() : name[...]
+        let dropsFinalDot = !isPattern && name.last == UInt8(ascii: ".")
+        let name = dropsFinalDot ? name.dropLast() : name[...]
         if name.isEmpty || name.elementsEqual([UInt8(ascii: "*")]) { return false }
 
         for (index, label) in labels(name).enumerated() {

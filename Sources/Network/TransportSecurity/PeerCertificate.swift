@@ -65,7 +65,8 @@ package struct PeerCertificate: Sendable, Equatable {
 
     /// Returns whether `root` is the issuer, and its key has signed this certificate. No clock is consulted.
     package func isSigned(by root: PeerCertificate) -> Bool {
-        let (own, issuer) = (decoded(), root.decoded())
+        let own = decoded()
+        let issuer = root.decoded()
         defer {
             X509_free(own)
             X509_free(issuer)
@@ -160,8 +161,8 @@ package struct PeerCertificate: Sendable, Equatable {
     }
 
     private static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64? {
-        var broken = tm()
-        guard let time, ASN1_TIME_to_tm(time, &broken) == 1 else { return nil }
-        return Int64(timegm(&broken))
+        var parts = tm()
+        guard let time, ASN1_TIME_to_tm(time, &parts) == 1 else { return nil }
+        return Int64(timegm(&parts))
     }
 }

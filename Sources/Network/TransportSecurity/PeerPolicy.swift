@@ -22,7 +22,8 @@ struct PeerPolicy: Sendable {
             return (X509_V_ERR_CERT_REVOKED, "the certificate of \"\(name)\" is revoked")
         }
 
-        if !isLeaf || (expectedHost == nil && allowedHostnames.isEmpty && allowedCommonNames.isEmpty) { return nil }
+        let checksNames = expectedHost != nil || !allowedHostnames.isEmpty || !allowedCommonNames.isEmpty
+        guard isLeaf, checksNames else { return nil }
 
         let leaf: PeerCertificate
         do {
@@ -54,8 +55,8 @@ extension PeerCertificate {
         }
 
         // The names are compared as bytes, because Swift's strings treat different Unicode forms of a name as equal.
-        if !allowedCommonNames.isEmpty, !allowedCommonNames.contains(where: { $0.utf8.elementsEqual(commonName.utf8) })
-        {
+        let hasAllowedName = allowedCommonNames.contains { $0.utf8.elementsEqual(commonName.utf8) }
+        if !allowedCommonNames.isEmpty, !hasAllowedName {
             return "the common name \"\(commonName)\" is none of the allowed ones"
         }
         return nil

@@ -9,7 +9,7 @@ struct PlaintextDetector {
         case tls
         /// The peer does not use TLS. Wait for the rest of the first five bytes.
         case undecided
-        case plaintext(TLSError, answer: String?)
+        case plaintext(TLSError, response: String?)
     }
 
     private let role: TLSRole
@@ -27,7 +27,8 @@ struct PlaintextDetector {
     mutating func inspect(_ bytes: ByteBuffer) -> Verdict {
         if held.isEmpty {
             guard let first = bytes.readableBytesView.first else { return .undecided }
-            if first == Self.handshakeRecord || (role == .client && first == Self.alertRecord) { return .tls }
+            let isServerAlert = role == .client && first == Self.alertRecord
+            if first == Self.handshakeRecord || isServerAlert { return .tls }
         }
 
         held.append(contentsOf: bytes.readableBytesView.prefix(Self.heldBytes - held.count))
@@ -51,19 +52,19 @@ struct PlaintextDetector {
             let what = text.hasPrefix("HTTP/") ? "the server responded in plain HTTP" : "the server does not speak TLS"
             return .plaintext(
                 TLSError(.plaintext, "first record does not look like a TLS handshake: \(what) (\"\(text)\")"),
-                answer: nil)
+                response: nil)
         }
 
         // Go's net/http recognises the same methods, and sends the same response to this mistake.
         if ["GET /", "HEAD ", "POST ", "PUT /", "OPTIO"].contains(text) {
             return .plaintext(
                 TLSError(.plaintext, "client sent an HTTP request to an HTTPS server"),
-                answer: "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n")
+                response: "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n")
         }
 
         let what = text.hasPrefix("PRI *") ? "the client speaks HTTP/2 without TLS" : "the client does not speak TLS"
         return .plaintext(
             TLSError(.plaintext, "first record does not look like a TLS handshake: \(what) (\"\(text)\")"),
-            answer: Self.alert)
+            response: Self.alert)
     }
 }

@@ -75,7 +75,8 @@ package final class SignatureKey: Sendable {
             guard let key = EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, nil, secret, secret.count) else {
                 throw .fromLibrary(.key, "\(privateKeyFile) cannot be used")
             }
-            (self.key, canSign) = (key, true)
+            self.key = key
+            canSign = true
             return
         }
 
@@ -150,8 +151,8 @@ package final class SignatureKey: Sendable {
 
     package func verify(_ signature: [UInt8], of text: [UInt8]) -> Bool {
         if algorithm.family == .hmac {
-            guard let right = sign(text), right.count == signature.count else { return false }
-            return CRYPTO_memcmp(right, signature, right.count) == 0
+            guard let expected = sign(text), expected.count == signature.count else { return false }
+            return CRYPTO_memcmp(expected, signature, expected.count) == 0
         }
 
         let encoded = algorithm.family == .ellipticCurve ? structured(signature) : signature

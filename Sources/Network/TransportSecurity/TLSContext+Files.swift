@@ -40,9 +40,8 @@ extension TLSContext {
     /// Loads the CAs that may sign the peer's certificate. A client without a CA file uses the system's CAs.
     static func loadAuthorities(_ context: OpaquePointer, _ configuration: TLSConfiguration) throws(TLSError) {
         guard let file = configuration.trustedCAFile else {
-            if configuration.role == .client, configuration.verifiesPeer,
-                SSL_CTX_set_default_verify_paths(context) != 1
-            {
+            let needsSystemCAs = configuration.role == .client && configuration.verifiesPeer
+            if needsSystemCAs, SSL_CTX_set_default_verify_paths(context) != 1 {
                 throw .fromLibrary(.certificate, "the system's CA certificates cannot be loaded")
             }
             return

@@ -94,21 +94,21 @@ extension TLSHandler {
     }
 
     package func channelInactive(context: ChannelHandlerContext) {
-        let before = phase
+        let wasActive = phase.isActive
         let error = endError()
 
         phase = .closed
         release(error ?? ChannelError.ioOnClosedChannel)
         finishClosing(context)
 
-        if let error, before == .handshaking || before == .open { context.fireErrorCaught(error) }
+        if let error, wasActive { context.fireErrorCaught(error) }
         context.fireChannelInactive()
     }
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             // The TCP stream has ended. Without an earlier close_notify, the data may be incomplete.
-            if let error = endError(), phase == .handshaking || phase == .open { fail(context, error) }
+            if let error = endError(), phase.isActive { fail(context, error) }
             return
         }
         context.fireUserInboundEventTriggered(event)

@@ -22,6 +22,9 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         case open
         case closing
         case closed
+
+        /// True if the connection has started, and has not begun to close.
+        var isActive: Bool { self == .handshaking || self == .open }
     }
 
     struct PendingWrite {
@@ -113,7 +116,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Reading
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard phase == .handshaking || phase == .open else { return }
+        guard phase.isActive else { return }
 
         var input = unwrapInboundIn(data)
         if detector != nil {
@@ -141,7 +144,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     package func channelReadComplete(context: ChannelHandlerContext) {
         // If autoRead is off, the next handlers would wait forever after a read that brought only a part of a record.
-        if !hasDelivered, phase == .handshaking || phase == .open { context.read() }
+        if !hasDelivered, phase.isActive { context.read() }
         hasDelivered = false
         context.fireChannelReadComplete()
     }
@@ -154,8 +157,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             detector = nil
             return true
         case .undecided?: return false
-        case .plaintext(let error, let answer)?:
-            fail(context, error, lastBytes: answer.map { ByteBuffer(string: $0) } ?? ByteBuffer())
+        case .plaintext(let error, let response)?:
+            fail(context, error, lastBytes: response.map { ByteBuffer(string: $0) } ?? ByteBuffer())
             return false
         }
     }
@@ -298,7 +301,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func gather(_ context: ChannelHandlerContext, _ bytes: ByteBuffer, isLast: Bool) -> TLSError? {
         var bytes = bytes
         while bytes.readableBytes > 0 {
-            if gathered.readableBytes == 0, isLast || bytes.readableBytes >= TLSLimits.recordBytesMax {
+            let needsNoMoreBytes = isLast || bytes.readableBytes >= TLSLimits.recordBytesMax
+            if gathered.readableBytes == 0, needsNoMoreBytes {
                 let whole = bytes.readableBytes / TLSLimits.recordBytesMax * TLSLimits.recordBytesMax
                 let count = isLast ? bytes.readableBytes : whole
                 guard let direct = bytes.readSlice(length: count) else { return nil }

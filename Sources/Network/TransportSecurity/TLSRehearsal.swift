@@ -7,7 +7,9 @@ package enum TLSRehearsal {
     package static func run(server: TLSConfiguration, client: TLSConfiguration, serverName: String) throws(TLSError) {
         var accepting = try TLSSession(context: TLSContext(server))
         var dialling = try TLSSession(context: TLSContext(client), serverName: serverName)
-        var (toServer, toClient, plaintext) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
+        var toServer = ByteBuffer()
+        var toClient = ByteBuffer()
+        var plaintext = ByteBuffer()
 
         try check(dialling.start(into: &toServer))
         while toServer.readableBytes > 0 {

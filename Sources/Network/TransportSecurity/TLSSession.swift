@@ -138,7 +138,9 @@ struct TLSSession: ~Copyable {
     }
 
     private mutating func advanceHandshake(into output: inout ByteBuffer) -> Event {
-        let (ssl, io) = (self.ssl, self.io)
+        let ssl = self.ssl
+        let io = self.io
+
         while true {
             var status: Int32 = 0
             output.writeWithUnsafeMutableBytes(minimumWritableBytes: TLSLimits.flightRoomBytes) { room in
@@ -160,7 +162,8 @@ struct TLSSession: ~Copyable {
     }
 
     private mutating func decrypt(into plaintext: inout ByteBuffer, output: inout ByteBuffer) -> Event {
-        let (ssl, io) = (self.ssl, self.io)
+        let ssl = self.ssl
+        let io = self.io
         lendControlRoom()
 
         while true {
@@ -195,7 +198,8 @@ struct TLSSession: ~Copyable {
         guard phase == .open, !hasSentCloseNotify else { return TLSError(.record, "write on a closed TLS connection") }
         if plaintext.count == 0 { return nil }
 
-        let (ssl, io) = (self.ssl, self.io)
+        let ssl = self.ssl
+        let io = self.io
         let records = plaintext.count / TLSLimits.recordBytesMax + 1
         let room = plaintext.count + records * TLSLimits.recordOverheadBytesMax
 
@@ -280,9 +284,8 @@ struct TLSSession: ~Copyable {
         if alert != 0 { return .failed(TLSError(.alert, "remote error: tls: \(text)")) }
 
         if !wasHandshaking { return .failed(TLSError(.record, "bad record: \(text)")) }
-        if role == .server, context.configuration.verifiesPeer, SSL_get0_peer_certificate(ssl) == nil,
-            text == "peer did not return a certificate"
-        {
+        let requiresCertificate = role == .server && context.configuration.verifiesPeer
+        if requiresCertificate, SSL_get0_peer_certificate(ssl) == nil, text == "peer did not return a certificate" {
             return .failed(TLSError(.peerCertificate, "the client gave no certificate"))
         }
         return .failed(TLSError(.handshake, "handshake failed: \(text)"))
