@@ -1,6 +1,6 @@
 package import MartletPrimitives
 
-// What the server adds to the messages of Generated/Messages.swift.
+// This file contains the hand-written additions to the messages of Generated/Messages.swift.
 
 extension AuthPermission {
     /// The values of `type`. Other numbers are kept, and grant nothing.
@@ -36,7 +36,7 @@ package struct AuthPasswordRequest: Equatable, Sendable {
         }
     }
 
-    /// The request for the log: without the password itself.
+    /// Encodes the request for the log, without the password itself.
     package func encoded(addsUser: Bool) -> Bytes {
         guard addsUser else {
             return AuthUserChangePasswordRequest(name: name, hashedPassword: hashedPassword).encoded()
@@ -48,7 +48,7 @@ package struct AuthPasswordRequest: Equatable, Sendable {
 
 /// Any request that adds, changes or names a member.
 package struct MemberRequest: Equatable, Sendable {
-    /// 0 for an addition.
+    /// The member's ID; 0 in a request that adds a member.
     package var id: UInt64
     package var peerURLs: [String]
     package var isLearner: Bool

@@ -1,9 +1,10 @@
 // Wire: the server's protobuf codecs for clients, peers and the log, and the table of methods.
 //
 // Purpose
-// - `Hot/`: the codecs of keys, watches and Raft. A decoder is a view: it borrows the caller's bytes, copies nothing, and must not outlive them.
-//   An encoder computes its exact size and writes into a `ProtoWriter` of that size.
+// - `Hot/`: the codecs of keys, watches and Raft. A decoder is a view: it borrows the caller's bytes, copies nothing,
+//   and must not outlive them. An encoder computes its exact size and writes into a `ProtoWriter` of that size.
 // - `Generated/Messages.swift`: the codecs of all other messages, which copy their fields.
+// - `JSON/`: the conversion between protobuf and the JSON of etcd's gateway.
 // - `Services.swift`: the methods with their paths.
 //
 // Owner thread: none. All types are values without shared state.

@@ -49,6 +49,7 @@ package enum InternalRaftRequest {
         let header = RequestHeader(id: id, userName: userName, authRevision: authRevision)
         let size =
             ProtoSize.message(fieldNumber, count: body.count) + ProtoSize.message(FieldNumber.header, header)
+
         return Bytes(count: size) { buffer in
             var writer = ProtoWriter(buffer)
             if fieldNumber < FieldNumber.header { writer.message(fieldNumber, body) }
@@ -138,6 +139,7 @@ package struct InternalRaftRequestView {
         headerID = 0
         userName = .empty
         authRevision = 0
+
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {

@@ -77,6 +77,7 @@ package enum KeyValueCodec {
         let size = encodedSize(
             keyCount: key.count, createRevision: createRevision, modRevision: modRevision, version: version,
             valueCount: value.count, lease: lease)
+
         return Bytes(count: size) { buffer in
             var writer = ProtoWriter(buffer)
             write(

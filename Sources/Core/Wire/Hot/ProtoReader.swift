@@ -10,7 +10,7 @@ package struct ProtoReader {
 
     @inline(__always)
     package init(_ bytes: UnsafeRawBufferPointer) {
-        // An empty buffer may have no address; any will do, it is never read.
+        // An empty buffer may have no address. Any address will do, because it is never read.
         start = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1).unsafelyUnwrapped
         end = start + bytes.count
         cursor = start
@@ -69,6 +69,7 @@ package struct ProtoReader {
     package mutating func bytes() throws(WireError) -> UnsafeRawBufferPointer {
         let count = try varint()
         if _slowPath(count > UInt64(remaining)) { throw .truncated(offset: offset) }
+
         let slice = UnsafeRawBufferPointer(start: cursor, count: Int(truncatingIfNeeded: count))
         cursor += slice.count
         return slice
@@ -98,6 +99,7 @@ package struct ProtoReader {
         while position < end {
             let byte = position.load(as: UInt8.self)
             position += 1
+
             // The tenth byte has only bit 63.
             if shift == 63, byte > 1 { throw .varintOverflow(offset: offset) }
             value |= UInt64(byte & 0x7f) << shift
@@ -107,6 +109,7 @@ package struct ProtoReader {
             }
             shift += 7
         }
+
         throw .truncated(offset: offset)
     }
 
@@ -118,6 +121,7 @@ package struct ProtoReader {
         if _slowPath(raw > UInt64(UInt32.max)) { throw .varintOverflow(offset: before) }
         if _slowPath(raw & 7 > 5) { throw .invalidWireType(offset: before) }
         if _slowPath(raw < 8) { throw .invalidFieldNumber(offset: before) }
+
         return FieldTag(checked: UInt32(truncatingIfNeeded: raw))
     }
 

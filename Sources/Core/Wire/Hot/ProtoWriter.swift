@@ -12,7 +12,7 @@ package struct ProtoWriter {
 
     @inline(__always)
     package init(_ buffer: UnsafeMutableRawBufferPointer) {
-        // An empty buffer may have no address; any will do, it is never written.
+        // An empty buffer may have no address. Any address will do, because it is never written.
         cursor = buffer.baseAddress ?? UnsafeMutableRawPointer(bitPattern: 1).unsafelyUnwrapped
         end = cursor + buffer.count
     }
@@ -124,6 +124,7 @@ package struct ProtoWriter {
     @inline(never)
     mutating func longVarint(_ value: UInt64) {
         invariant(ProtoSize.varint(value) <= remaining, "a protobuf message is longer than computed")
+
         var rest = value
         while rest >= 0x80 {
             cursor.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)

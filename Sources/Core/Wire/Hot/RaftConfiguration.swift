@@ -42,6 +42,7 @@ package struct RaftConfStateRecord: WireEncodable, Equatable, Sendable {
     }
 
     package var encodedSize: Int {
+        // The tag and the value of `autoLeave` take one byte each.
         var size = 2
         for id in voters { size += ProtoSize.uint64Always(1, id) }
         for id in learners { size += ProtoSize.uint64Always(2, id) }

@@ -78,7 +78,7 @@ package struct RaftEntryRecord: WireEncodable, Equatable, Sendable {
     }
 }
 
-/// `raftpb.HardState`: the state that a member must persist before it answers.
+/// `raftpb.HardState`: the state that a member must persist before it responds.
 package struct RaftHardStateRecord: WireEncodable, Equatable, Sendable {
     package var term: UInt64 = 0
     /// The member that got this member's vote in the term; 0 for none.

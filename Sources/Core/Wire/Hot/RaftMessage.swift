@@ -52,6 +52,7 @@ package enum RaftMessageCodec {
         if let snapshot { size += ProtoSize.message(9, snapshot) }
         size += ProtoSize.uint64Always(10, fields.reject ? 1 : 0) + ProtoSize.uint64Always(11, fields.rejectHint)
         size += ProtoSize.bytes(12, count: contextCount) + ProtoSize.uint64Always(13, fields.vote)
+
         size += ProtoSize.uint64(100, fields.nonce) + ProtoSize.uint64(101, fields.echo)
         size += ProtoSize.uint64(102, fields.recovery) + ProtoSize.bool(103, fields.knowsReceiver)
         size += ProtoSize.uint64(104, fields.fenceTerm) + ProtoSize.uint64(105, fields.fenceIndex)
@@ -77,6 +78,7 @@ package enum RaftMessageCodec {
         writer.uint64Always(11, fields.rejectHint)
         writer.bytes(12, context)
         writer.uint64Always(13, fields.vote)
+
         writer.uint64(100, fields.nonce)
         writer.uint64(101, fields.echo)
         writer.uint64(102, fields.recovery)
@@ -144,6 +146,7 @@ package struct RaftMessageView {
 
     private init(decoding bytes: UnsafeRawBufferPointer, depth: Int) throws(WireError) {
         if depth > ProtoLimits.raftMessageDepthMax { throw .nestingTooDeep(offset: 0) }
+
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {

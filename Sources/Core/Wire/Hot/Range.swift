@@ -112,7 +112,7 @@ package enum RangeResponseCodec {
     }
 }
 
-/// A complete `etcdserverpb.RangeResponse`, for small answers.
+/// A complete `etcdserverpb.RangeResponse`, for small responses.
 package struct RangeResponse: WireEncodable, Equatable, Sendable {
     package var header: ResponseHeader
     /// Stored records; see `KeyValueCodec`.

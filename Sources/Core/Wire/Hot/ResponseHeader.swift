@@ -1,9 +1,9 @@
-/// `etcdserverpb.ResponseHeader`: the member that answered, and its state at that time. The responses inside a
+/// `etcdserverpb.ResponseHeader`: the member that responded, and its state at that time. The responses inside a
 /// `TxnResponse` have only the revision. Source: etcd's `rpc.proto`.
 package struct ResponseHeader: WireEncodable, Equatable, Sendable {
     package var clusterID: UInt64 = 0
     package var memberID: UInt64 = 0
-    /// The store revision of the answer.
+    /// The store's revision at the time of the response.
     package var revision: Int64 = 0
     package var raftTerm: UInt64 = 0
 

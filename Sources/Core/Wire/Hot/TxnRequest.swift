@@ -80,6 +80,7 @@ package struct CompareView: WireEncodable {
         writer.int32(1, result)
         writer.int32(2, target)
         writer.bytes(3, key)
+
         switch operand {
         case .none: break
         case .version(let number): writer.uint64Always(4, UInt64(bitPattern: number))
@@ -88,6 +89,7 @@ package struct CompareView: WireEncodable {
         case .value(let bytes): writer.message(7, bytes)
         case .lease(let number): writer.uint64Always(8, UInt64(bitPattern: number))
         }
+
         writer.bytes(64, rangeEnd)
     }
 }
@@ -158,6 +160,7 @@ package struct TxnRequestView: WireEncodable {
 
     init(decoding bytes: UnsafeRawBufferPointer, depth: Int) throws(WireError) {
         if depth > ProtoLimits.txnDepthMax { throw .nestingTooDeep(offset: 0) }
+
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {

@@ -1,4 +1,4 @@
-/// `etcdserverpb.ResponseOp`: the answer to one operation of a transaction.
+/// `etcdserverpb.ResponseOp`: the response to one operation of a transaction.
 ///
 /// The headers within a transaction's response are etcd's (`server/etcdserver/txn/txn.go`); clients can see them:
 /// - Range, put and delete have a header with only the revision that the store had reached: the transaction's own after
@@ -97,6 +97,7 @@ package struct TxnResponseView {
 
     init(decoding bytes: UnsafeRawBufferPointer, depth: Int) throws(WireError) {
         if depth > ProtoLimits.txnDepthMax { throw .nestingTooDeep(offset: 0) }
+
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {

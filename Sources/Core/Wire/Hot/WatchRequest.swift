@@ -58,11 +58,13 @@ package struct WatchCreateRequestView: WireEncodable {
         writer.bytes(2, rangeEnd)
         writer.int64(3, startRevision)
         writer.bool(4, progressNotify)
+
         if filterCount > 0 {
             writer.messageHeader(5, count: filterCount)
             if filtersPuts { writer.varint(0) }
             if filtersDeletes { writer.varint(1) }
         }
+
         writer.bool(6, prevKv)
         writer.int64(7, watchID)
         writer.bool(8, fragment)

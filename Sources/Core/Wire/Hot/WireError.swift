@@ -43,11 +43,9 @@ package struct FieldTag: Hashable, Sendable {
     @inline(__always)
     init(checked rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// The field's number.
     @inline(__always)
     package var number: Int { Int(rawValue >> 3) }
 
-    /// The field's wire type.
     @inline(__always)
     package var wireType: WireType { WireType(rawValue: UInt8(truncatingIfNeeded: rawValue & 7)).unsafelyUnwrapped }
 

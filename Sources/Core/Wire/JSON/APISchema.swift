@@ -46,6 +46,7 @@ package final class APISchema: Sendable {
 
     private init(_ text: String) {
         let lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
+
         var types: [String: FieldType] = [
             "int64": .int64, "uint64": .uint64, "int32": .int32, "uint32": .uint32, "bool": .bool, "string": .string,
             "bytes": .bytes,
@@ -60,6 +61,7 @@ package final class APISchema: Sendable {
                 count.enums += 1
             }
         }
+
         var (messages, enums) = ([Message](), [Enumeration]())
         var methods: [String: (request: MessageType, response: MessageType)] = [:]
         var isEnum = false
@@ -88,6 +90,7 @@ package final class APISchema: Sendable {
                 }
             }
         }
+
         (self.messages, self.enums, self.methods) = (messages, enums, methods)
     }
 }
@@ -96,8 +99,10 @@ extension APISchema.Message {
     fileprivate mutating func append(_ field: APISchema.Field) {
         byNumber[field.number] = fields.count
         byName[field.name] = fields.count
+
         let words = field.name.split(separator: "_")
         byName[words[0] + words.dropFirst().map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()] = fields.count
+
         fields.append(field)
     }
 }

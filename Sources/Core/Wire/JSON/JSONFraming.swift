@@ -1,4 +1,4 @@
-/// Finds the ends of the JSON objects in a text that arrives in pieces. Each byte is looked at once. `JSONRequestReader`
+/// Finds the ends of the JSON objects in a text that arrives in parts. Each byte is examined once. `JSONRequestReader`
 /// checks the syntax.
 package struct JSONFraming: Sendable {
     private var position = 0
@@ -8,15 +8,18 @@ package struct JSONFraming: Sendable {
 
     package init() {}
 
-    /// Returns the length of the text's first piece: an object, white space, or a word that is no object. Returns nil
-    /// if that piece is incomplete.
+    /// Returns the length of the text's first item: an object, white space, or a word that is not an object. Returns
+    /// nil if that item is incomplete.
     ///
-    /// - Parameter text: after nil, the same text with more bytes. After a length, the text behind that piece.
+    /// - Parameter text: After a result of nil, pass the same text with more bytes. After a length, pass the text that
+    ///   follows the item.
     package mutating func firstLength(in text: UnsafeRawBufferPointer) -> Int? {
         guard let first = text.first else { return nil }
         if Self.isSpace(first) { return text.firstIndex { !Self.isSpace($0) } ?? text.count }
-        // `null` is an empty message. Anything else is an error from its first byte on.
+
+        // `null` is an empty message. Anything else but an object is an error from its first byte on.
         guard first == UInt8(ascii: "{") else { return first != UInt8(ascii: "n") ? 1 : text.count >= 4 ? 4 : nil }
+
         while position < text.count {
             note(text[position])
             position += 1

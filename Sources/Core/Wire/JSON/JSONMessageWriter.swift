@@ -1,8 +1,8 @@
 import MartletPrimitives
 
-/// Writes one message as JSON as its bytes arrive, so that a large answer is never held as a whole. The format is that
-/// of etcd's grpc-gateway: field names as in the `.proto` files, 64-bit integers as text, bytes in base64, enums by
-/// name, zeros left out.
+/// Writes one message as JSON as its bytes arrive, so that a large response is never held as a whole. The format is
+/// that of etcd's grpc-gateway: field names as in the `.proto` files, 64-bit integers as text, bytes in base64, enums
+/// by name, zeros left out.
 ///
 /// Fields are written in the order of the encoding, which is by field number.
 package struct JSONMessageWriter {
@@ -33,6 +33,7 @@ package struct JSONMessageWriter {
     ) throws(WireError) {
         if !hasBegun { output.append(UInt8(ascii: "{")) }
         hasBegun = true
+
         if rest.isEmpty {
             let used = try read(bytes, isLast: isLast, &output)
             rest = [UInt8](UnsafeRawBufferPointer(rebasing: bytes[used...]))
@@ -44,6 +45,7 @@ package struct JSONMessageWriter {
             }
             rest.removeFirst(used)
         }
+
         guard isLast else { return }
         while !frames.isEmpty { close(&output) }
     }
@@ -57,10 +59,12 @@ package struct JSONMessageWriter {
         while true {
             while frames.count > 1, let frame = frames.last, position >= frame.end { close(&output) }
             guard reader.remaining > 0 else { return used }
+
             do throws(WireError) { try field(&reader, &output) } catch {
                 if case .truncated = error, !isLast { return used }
                 throw error
             }
+
             position += reader.offset - used
             used = reader.offset
         }
@@ -70,10 +74,12 @@ package struct JSONMessageWriter {
     private mutating func field(_ reader: inout ProtoReader, _ output: inout [UInt8]) throws(WireError) {
         let start = reader.offset
         guard let tag = try reader.nextField() else { return }
+
         let type = frames[frames.count - 1].type
         guard let field = APISchema.shared.messages[type.index].field(UInt32(tag.number)) else {
             return try reader.skip(tag)
         }
+
         switch (field.type, tag.wireType) {
         case (.message(let type), .lengthDelimited):
             let count = Int(clamping: try reader.varint())
@@ -102,6 +108,7 @@ package struct JSONMessageWriter {
     private mutating func number(_ field: APISchema.Field, _ value: UInt64, _ output: inout [UInt8]) {
         if value == 0, !field.isRepeated, !field.isMember { return }
         begin(field, &output)
+
         let text: String
         switch field.type {
         case .int64: text = "\"\(Int64(bitPattern: value))\""
@@ -120,9 +127,11 @@ package struct JSONMessageWriter {
     private mutating func begin(_ field: APISchema.Field, _ output: inout [UInt8]) {
         let top = frames.count - 1
         if frames[top].list == field.number { return output.append(UInt8(ascii: ",")) }
+
         closeList(&output)
         if frames[top].hasMembers { output.append(UInt8(ascii: ",")) }
         frames[top].hasMembers = true
+
         output.append(UInt8(ascii: "\""))
         output += field.name.utf8
         output += "\":".utf8

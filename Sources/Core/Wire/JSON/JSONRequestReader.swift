@@ -1,8 +1,9 @@
 package import MartletPrimitives
 
-/// Reads messages from JSON. It takes what the gateway of etcd 3.5 or that of 3.7 takes: both spellings of names,
-/// integers as text or numbers, bytes in either base64 or as a list of numbers, enums by name or number. Unknown fields
-/// and unknown enum names are skipped. Null is the default value, and the last of two equal fields counts.
+/// Reads messages from JSON. It accepts what the gateway of etcd 3.5 or 3.7 accepts: both spellings of names, integers
+/// as text or numbers, bytes in either base64 alphabet or as a list of numbers, enums by name or number. Unknown fields
+/// and unknown enum names are skipped. Null is the default value, and if a field occurs twice, the last occurrence
+/// counts.
 package struct JSONRequestReader: Sendable {
     /// The fixed size of an embedded message's length prefix. The space is reserved before the length is known.
     private static let lengthBytes = 4
@@ -29,16 +30,20 @@ package struct JSONRequestReader: Sendable {
         _ type: APISchema.MessageType, _ json: inout JSONScanner, _ output: inout [UInt8]
     ) throws(JSONError) {
         if try takesNull(&json) { return }
-        // The fields in `output`, in their order.
+
+        // `written` lists the fields in `output`, so that a field that occurs again can replace its earlier value.
         var written: [(number: UInt32, length: Int)] = []
         let start = output.count
+
         try json.object { (json, name) throws(JSONError) in
             guard let field = APISchema.shared.messages[type.index].field(named: name) else { return try json.skip() }
+
             if let earlier = written.firstIndex(where: { $0.number == field.number }) {
                 let offset = written[..<earlier].reduce(start) { $0 + $1.length }
                 output.removeSubrange(offset..<offset + written.remove(at: earlier).length)
             }
             if try takesNull(&json) { return }
+
             let before = output.count
             if field.isRepeated {
                 try json.array { (json) throws(JSONError) in try value(field, &json, &output) }
@@ -49,6 +54,7 @@ package struct JSONRequestReader: Sendable {
         }
     }
 
+    /// Consumes the next value if it is `null`, and returns whether it was.
     private static func takesNull(_ json: inout JSONScanner) throws(JSONError) -> Bool {
         guard json.peek() == UInt8(ascii: "n") else { return false }
         try json.null()
@@ -74,6 +80,8 @@ package struct JSONRequestReader: Sendable {
             let start = output.count
             output += repeatElement(0, count: lengthBytes)
             try read(type, &json, &output)
+
+            // The length is a varint that is padded to fill the reserved space.
             var length = output.count - start - lengthBytes
             for index in 0..<lengthBytes {
                 output[start + index] = UInt8(length & 0x7f) | (index < lengthBytes - 1 ? 0x80 : 0)
@@ -84,11 +92,13 @@ package struct JSONRequestReader: Sendable {
 
     private static func bytes(_ field: APISchema.Field, _ json: inout JSONScanner) throws(JSONError) -> [UInt8] {
         if try takesNull(&json) { return [] }
+
         var bytes: [UInt8] = []
         if json.peek() == UInt8(ascii: "[") {
             try json.array { (json) throws(JSONError) in bytes.append(try integer(field, &json) as UInt8) }
             return bytes
         }
+
         // The encoders of Python, Ruby and Perl break their base64 into lines.
         bytes = Array(try json.string().utf8)
         bytes.removeAll { $0 == 0x0a || $0 == 0x0d }
@@ -102,6 +112,7 @@ package struct JSONRequestReader: Sendable {
         if try takesNull(&json) { return 0 }
         let text = json.peek() == UInt8(ascii: "\"") ? try json.string().trimmed : try json.number()
         if text == "null" { return 0 }
+
         if let value = T(text) ?? withoutExponent(text).flatMap({ T($0) }) { return value }
         // Above 2^53 a `Double` would round to another number.
         if let number = Double(text), abs(number) < 0x1p53, let value = T(exactly: number) { return value }
@@ -112,8 +123,10 @@ package struct JSONRequestReader: Sendable {
     private static func withoutExponent(_ text: String) -> String? {
         let parts = text.lowercased().split(separator: "e", maxSplits: 1, omittingEmptySubsequences: false)
         guard let exponent = parts.count == 2 ? Int8(parts[1]) : 0 else { return nil }
+
         let sides = parts[0].split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
         guard sides[0].last?.isNumber == true else { return nil }
+
         let digits = sides.joined()
         let zeros = Int(exponent) - (sides.count == 2 ? sides[1].count : 0)
         if zeros >= 0 { return digits + String(repeating: "0", count: zeros) }
