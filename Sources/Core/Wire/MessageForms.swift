@@ -28,11 +28,15 @@ package struct AuthPasswordRequest: Equatable, Sendable {
     package init(decoding bytes: UnsafeRawBufferPointer, addsUser: Bool) throws(WireError) {
         if addsUser {
             let request = try AuthUserAddRequest(decoding: bytes)
-            (name, password, hashedPassword) = (request.name, request.password, request.hashedPassword)
+            name = request.name
+            password = request.password
+            hashedPassword = request.hashedPassword
             hasNoPassword = request.options.hasNoPassword
         } else {
             let request = try AuthUserChangePasswordRequest(decoding: bytes)
-            (name, password, hashedPassword) = (request.name, request.password, request.hashedPassword)
+            name = request.name
+            password = request.password
+            hashedPassword = request.hashedPassword
         }
     }
 

@@ -174,15 +174,15 @@ package struct TxnRequestView: WireEncodable {
 
     package var encodedSize: Int {
         var size = 0
-        for one in compare { size += ProtoSize.message(1, one) }
-        for one in success { size += ProtoSize.message(2, one) }
-        for one in failure { size += ProtoSize.message(3, one) }
+        for condition in compare { size += ProtoSize.message(1, condition) }
+        for operation in success { size += ProtoSize.message(2, operation) }
+        for operation in failure { size += ProtoSize.message(3, operation) }
         return size
     }
 
     package func write(to writer: inout ProtoWriter) {
-        for one in compare { writer.message(1, one) }
-        for one in success { writer.message(2, one) }
-        for one in failure { writer.message(3, one) }
+        for condition in compare { writer.message(1, condition) }
+        for operation in success { writer.message(2, operation) }
+        for operation in failure { writer.message(3, operation) }
     }
 }

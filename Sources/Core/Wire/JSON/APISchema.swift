@@ -21,6 +21,9 @@ package final class APISchema: Sendable {
         let isRepeated: Bool
         /// True for a member of a oneof. JSON includes such a field even if it is zero.
         let isMember: Bool
+
+        /// True if JSON leaves the field out when it is zero or empty.
+        var omitsDefault: Bool { !isRepeated && !isMember }
     }
 
     struct Message {
@@ -44,25 +47,33 @@ package final class APISchema: Sendable {
     let enums: [Enumeration]
     let methods: [String: (request: MessageType, response: MessageType)]
 
-    private init(_ text: String) {
-        let lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
-
+    /// Returns all types by name. They are collected first, because a field can have a type that is declared later.
+    private static func types(in lines: [[String]]) -> [String: FieldType] {
         var types: [String: FieldType] = [
             "int64": .int64, "uint64": .uint64, "int32": .int32, "uint32": .uint32, "bool": .bool, "string": .string,
             "bytes": .bytes,
         ]
-        var count = (messages: 0, enums: 0)
-        for line in lines where line[0] == "message" || line[0] == "enum" {
+
+        var messageCount = 0
+        var enumCount = 0
+        for line in lines {
             if line[0] == "message" {
-                types[line[1]] = .message(MessageType(index: count.messages))
-                count.messages += 1
-            } else {
-                types[line[1]] = .enumeration(count.enums)
-                count.enums += 1
+                types[line[1]] = .message(MessageType(index: messageCount))
+                messageCount += 1
+            } else if line[0] == "enum" {
+                types[line[1]] = .enumeration(enumCount)
+                enumCount += 1
             }
         }
+        return types
+    }
 
-        var (messages, enums) = ([Message](), [Enumeration]())
+    private init(_ text: String) {
+        let lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
+        let types = Self.types(in: lines)
+
+        var messages: [Message] = []
+        var enums: [Enumeration] = []
         var methods: [String: (request: MessageType, response: MessageType)] = [:]
         var isEnum = false
         for line in lines {
@@ -91,7 +102,9 @@ package final class APISchema: Sendable {
             }
         }
 
-        (self.messages, self.enums, self.methods) = (messages, enums, methods)
+        self.messages = messages
+        self.enums = enums
+        self.methods = methods
     }
 }
 
@@ -101,7 +114,9 @@ extension APISchema.Message {
         byName[field.name] = fields.count
 
         let words = field.name.split(separator: "_")
-        byName[words[0] + words.dropFirst().map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()] = fields.count
+        let laterWords: String = words.dropFirst().map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()
+        let camelCaseName = String(words[0]) + laterWords
+        byName[camelCaseName] = fields.count
 
         fields.append(field)
     }

@@ -18,7 +18,8 @@ package struct JSONFraming: Sendable {
         if Self.isSpace(first) { return text.firstIndex { !Self.isSpace($0) } ?? text.count }
 
         // `null` is an empty message. Anything else but an object is an error from its first byte on.
-        guard first == UInt8(ascii: "{") else { return first != UInt8(ascii: "n") ? 1 : text.count >= 4 ? 4 : nil }
+        if first == UInt8(ascii: "n") { return text.count >= 4 ? 4 : nil }
+        guard first == UInt8(ascii: "{") else { return 1 }
 
         while position < text.count {
             note(text[position])

@@ -88,7 +88,7 @@ package struct JSONMessageWriter {
             frames.append(Frame(type: type, end: position + reader.offset - start + count))
         case (.string, .lengthDelimited), (.bytes, .lengthDelimited):
             let bytes = try reader.bytes()
-            if bytes.isEmpty, !field.isRepeated, !field.isMember { return }
+            if bytes.isEmpty, field.omitsDefault { return }
             begin(field, &output)
             if field.type == .string {
                 output += JSONText.quoted(String(decoding: bytes, as: UTF8.self)).utf8
@@ -106,7 +106,7 @@ package struct JSONMessageWriter {
     }
 
     private mutating func number(_ field: APISchema.Field, _ value: UInt64, _ output: inout [UInt8]) {
-        if value == 0, !field.isRepeated, !field.isMember { return }
+        if value == 0, field.omitsDefault { return }
         begin(field, &output)
 
         let text: String

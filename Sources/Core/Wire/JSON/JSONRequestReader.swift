@@ -84,7 +84,8 @@ package struct JSONRequestReader: Sendable {
             // The length is a varint that is padded to fill the reserved space.
             var length = output.count - start - lengthBytes
             for index in 0..<lengthBytes {
-                output[start + index] = UInt8(length & 0x7f) | (index < lengthBytes - 1 ? 0x80 : 0)
+                let continuation: UInt8 = index < lengthBytes - 1 ? 0x80 : 0
+                output[start + index] = UInt8(length & 0x7f) | continuation
                 length >>= 7
             }
         }
@@ -128,9 +129,11 @@ package struct JSONRequestReader: Sendable {
         guard sides[0].last?.isNumber == true else { return nil }
 
         let digits = sides.joined()
-        let zeros = Int(exponent) - (sides.count == 2 ? sides[1].count : 0)
+        let fractionDigits = sides.count == 2 ? sides[1].count : 0
+        let zeros = Int(exponent) - fractionDigits
         if zeros >= 0 { return digits + String(repeating: "0", count: zeros) }
-        return digits.suffix(-zeros).allSatisfy { $0 == "0" } ? String(digits.dropLast(-zeros)) : nil
+        let isWholeNumber = digits.suffix(-zeros).allSatisfy { $0 == "0" }
+        return isWholeNumber ? String(digits.dropLast(-zeros)) : nil
     }
 
     private static func enumerator(
