@@ -11,7 +11,8 @@
 // Invariants:
 // - Nothing that a peer sends can trap, and `HTTP2Limits` limits the memory that it can use.
 // - The application learns exactly once how a call ended, unless it has ended the call itself.
-// - The object of a call is reused only when nothing else refers to it, so a late answer cannot reach another call.
+// - The object of a call is reused only when nothing else refers to it, so a late response cannot reach another call.
 //
-// Folders: HTTP2/ has the session and its limits, without I/O. GRPC/ has calls, framing and statuses. HTTP1/ has plain
-// HTTP. Server/ and Client/ are the two ends. Addressing/ has URLs, names and outgoing connections.
+// Directories: HTTP2/ contains the session and its limits, without I/O. GRPC/ contains calls, framing and statuses, and
+// HTTP1/ plain HTTP. Server/ and Client/ are the two ends. Addressing/ contains URLs, names and outgoing connections.
+// Proxy/ relays TCP connections, and Tasks/ provides the threads and timers for Swift's tasks.

@@ -16,22 +16,26 @@ package struct InitialCluster: Sendable, CustomStringConvertible {
             guard !name.isEmpty, name.endIndex < part.endIndex else {
                 throw ServerURLError("--initial-cluster takes name=url,name=url; got \"\(part)\"")
             }
+
             let url: ServerURL
             do throws(ServerURLError) { url = try ServerURL(part[name.endIndex...].dropFirst()) } catch {
                 throw ServerURLError("--initial-cluster: \(error)")
             }
+
             if let position = position(of: name.trimmed) {
                 members[position].urls.append(url)
             } else {
                 members.append((name.trimmed, [url]))
             }
         }
+
         if members.isEmpty { throw ServerURLError("--initial-cluster names no member") }
     }
 
     package var names: [String] { members.map(\.name) }
 
-    /// Names are compared as bytes. For a `String`, the two spellings of "é" would be one member.
+    /// Returns the index of a member. Names are compared as bytes, because `String` would treat the two Unicode forms
+    /// of "é" as one name.
     package func position(of name: String) -> Int? { members.firstIndex { $0.name.utf8.elementsEqual(name.utf8) } }
 
     package func urls(of name: String) -> [ServerURL]? { position(of: name).map { members[$0].urls } }
@@ -56,8 +60,10 @@ package struct InitialCluster: Sendable, CustomStringConvertible {
         guard let own = urls(of: name) else {
             throw ServerURLError("couldn't find local name \"\(name)\" in the initial cluster configuration")
         }
+
         let all = members.flatMap(\.urls)
         if Set(all).count < all.count { throw ServerURLError("initial cluster \(self) has duplicate url") }
+
         guard let advertised, !ServerURL.areEqual(own, advertised, timeout: .seconds(30)) else { return }
         if let missing = own.first(where: { !advertised.contains($0) }) {
             let list = advertised.map(\.description).sorted().joined(separator: ",")

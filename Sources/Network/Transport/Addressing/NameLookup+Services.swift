@@ -43,6 +43,7 @@ extension NameLookup {
                 found += try records(in: response(to: question), scheme: scheme)
             } catch { failures.append("lookup \(question): \(error)") }
         }
+
         if found.isEmpty { throw Failure(description: "dns lookup errors: " + failures.joined(separator: " and ")) }
         return found
     }
@@ -61,11 +62,13 @@ extension NameLookup {
     package static func records(in message: [UInt8], scheme: ServerURL.Scheme) throws(Failure) -> [ServiceRecord] {
         var reader = MessageReader(message: message, offset: 4)
         let (questions, answers) = (try reader.number(), try reader.number())
+
         reader.offset = headerBytes
         for _ in 0..<questions {
             _ = try reader.name()
             reader.offset += 4  // Type and class.
         }
+
         var records: [ServiceRecord] = []
         for _ in 0..<answers {
             _ = try reader.name()
@@ -75,15 +78,18 @@ extension NameLookup {
             var data = reader
             reader.offset += length
             guard type == serviceType else { continue }
+
             let (priority, weight, port) = (try data.number(), try data.number(), try data.number())
             let host = try data.name()
             // The target "." means that the domain does not offer the service.
             if host.isEmpty { continue }
+
             guard let url = try? ServerURL("\(scheme)://\(host):\(port)") else {
                 throw Failure(description: "invalid target \"\(host)\"")
             }
             records.append(ServiceRecord(url: url, priority: priority, weight: weight))
         }
+
         if records.isEmpty { throw Failure(description: "no such host") }
         return records.sorted { $0.priority < $1.priority }
     }
@@ -109,6 +115,7 @@ extension NameLookup {
                 return dn_expand(start, start + bytes.count, start + offset, &text, NI_MAXHOST)
             }
             guard used > 0 else { throw Self.malformed }
+
             offset += Int(used)
             return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
         }

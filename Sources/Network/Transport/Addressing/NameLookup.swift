@@ -10,7 +10,7 @@ package enum NameLookup {
         package let description: String
     }
 
-    /// Lookups have their own threads. A resolver that does not answer blocks a thread for many seconds, and other
+    /// Lookups have their own threads. A resolver that does not respond blocks a thread for many seconds, and other
     /// lookups must not wait for it.
     private static let threads: NIOThreadPool = {
         let threads = NIOThreadPool(numberOfThreads: 8)
@@ -22,6 +22,7 @@ package enum NameLookup {
     /// IP address.
     package static func addresses(of host: String, port: Int) throws(Failure) -> [SocketAddress] {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return [address] }
+
         let (code, addresses) = withInfo(host, port: port, flags: 0) { code, info in
             var found: [SocketAddress] = []
             var next = info
@@ -31,22 +32,25 @@ package enum NameLookup {
             }
             return (code, found)
         }
+
         if addresses.isEmpty { throw Failure(description: "lookup \(host): \(reason(code))") }
         return addresses
     }
 
-    /// The addresses of a host, without blocking the calling thread. Ends early if the task is cancelled or `timeout`
-    /// has passed.
+    /// Returns the addresses of a host, without blocking the calling thread. Throws early if the task is cancelled or
+    /// `timeout` has passed.
     package static func addresses(
         of host: String, port: Int, timeout: TimeAmount
     ) async throws(Failure) -> [SocketAddress] {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return [address] }
+
         let answer = FirstResponse()
         let timer = Task {
             try? await Task.pause(for: .nanoseconds(timeout.nanoseconds))
             answer.give(.failure(Failure(description: "lookup \(host): i/o timeout")))
         }
         defer { timer.cancel() }
+
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 answer.await(continuation)
@@ -65,9 +69,11 @@ package enum NameLookup {
     package static func resolves(_ names: [String], to address: String) -> Bool {
         let wildcards = names.filter { $0.hasPrefix("*.") }.map { $0.dropFirst() }
         let plain = names.filter { !$0.hasPrefix("*.") }
+
         if let own = self.name(of: address) {
             if plain.contains(own) || wildcards.contains(where: { own.hasSuffix($0) }) { return true }
         }
+
         return plain.contains { name in
             (try? addresses(of: name, port: 0))?.contains { $0.ipAddress == address } == true
         }
@@ -76,10 +82,12 @@ package enum NameLookup {
     private static func name(of address: String) -> String? {
         withInfo(address, port: 0, flags: AI_NUMERICHOST) { _, info in
             guard let info else { return nil }
+
             var host = [CChar](repeating: 0, count: Int(NI_MAXHOST))
             let code = getnameinfo(
                 info.pointee.ai_addr, info.pointee.ai_addrlen, &host, socklen_t(host.count), nil, 0, NI_NAMEREQD)
             guard code == 0 else { return nil }
+
             let name = String(decoding: host.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
             return name.hasSuffix(".") ? String(name.dropLast()) : name
         }
@@ -108,6 +116,7 @@ package enum NameLookup {
         var hints = addrinfo()
         hints.ai_flags = flags
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+
         var info: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(host, String(port), &hints, &info)
         guard code == 0 else { return body(code, nil) }

@@ -5,9 +5,9 @@ package import NIOPosix
 /// Opens connections to other servers. All outgoing connections are made here.
 package enum OutgoingChannel {
     /// Connects on `eventLoop`. Tries all addresses of a name, the next one when the previous one has failed or has not
-    /// answered for a moment (RFC 8305). The first address that answers is used.
+    /// responded for a moment (RFC 8305). The first address that responds is used.
     ///
-    /// A cancelled call ends soon, and leaves no work on the loop, so that the loop can then be stopped.
+    /// A cancelled call returns soon, and leaves no work on the loop, so that the loop can then be stopped.
     ///
     /// - Parameters:
     ///   - localAddress: The IP address to connect from; nil for the system's choice.
@@ -21,6 +21,7 @@ package enum OutgoingChannel {
         initializer: @escaping @Sendable (any Channel) throws -> Void
     ) async throws -> any Channel {
         let deadline = NIODeadline.now() + timeout
+
         var addresses: [SocketAddress] = []
         switch address {
         case .unix(let path): addresses = [try SocketAddress(unixDomainSocketPath: path)]
@@ -29,6 +30,7 @@ package enum OutgoingChannel {
             let host = host.isEmpty ? "localhost" : host
             addresses = try await NameLookup.addresses(of: host, port: port, timeout: timeout)
         }
+
         var bootstrap = configure(ClientBootstrap(group: eventLoop))
         if let localAddress, case .tcp = address {
             bootstrap = bootstrap.bind(to: try SocketAddress(ipAddress: localAddress, port: 0))
@@ -49,6 +51,7 @@ package enum OutgoingChannel {
                 try initializer(channel)
             }
         }
+
         return try await withTaskCancellationHandler {
             if addresses.count == 1 { return try await bootstrap.connect(to: addresses[0]).get() }
             return try await bootstrap.resolver(KnownAddresses(eventLoop: eventLoop, addresses: addresses))

@@ -8,8 +8,10 @@ extension ServerURL {
     package static func areEqual(_ a: [ServerURL], _ b: [ServerURL], timeout: TimeAmount) -> Bool {
         guard a.count == b.count else { return false }
         let (a, b) = (a.filter { !b.contains($0) }, b.filter { !a.contains($0) })
+
         // A lookup changes neither port nor scheme, so these must be equal.
         guard a.map(\.shape).sorted() == b.map(\.shape).sorted() else { return false }
+
         let deadline = NIODeadline.now() + timeout
         var places = b.map { $0.places(until: deadline) }
         for url in a {
@@ -38,6 +40,7 @@ extension ServerURL {
         guard case .tcp(let host, let port) = address else {
             return [Place(isSecure: isSecure, path: description)]
         }
+
         while true {
             if let found = try? NameLookup.addresses(of: host, port: port) {
                 return Set(found.map { Place(isSecure: isSecure, address: $0.unmapped) })

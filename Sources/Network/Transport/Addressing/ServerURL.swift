@@ -49,14 +49,17 @@ package struct ServerURL: Sendable, Hashable, CustomStringConvertible {
             throw ServerURLError("URL scheme must be http, https, unix, or unixs: \(text)")
         }
         self.scheme = scheme
+
         var rest = text.dropFirst(scheme.rawValue.count + 1)
         let hasAuthority = rest.hasPrefix("//")
         if hasAuthority { rest = rest.dropFirst(2) }
+
         if scheme == .unix || scheme == .unixs {
             guard !rest.isEmpty else { throw ServerURLError("URL has no socket path: \(text)") }
             address = .unix(path: String(rest))
             return
         }
+
         let authority = rest.prefix { !"/?#".contains($0) }
         guard hasAuthority, let (host, port) = ServerAddress.split(authority),
             let number = (port ?? defaultPort).flatMap({ UInt16(port: $0) })
@@ -64,6 +67,7 @@ package struct ServerURL: Sendable, Hashable, CustomStringConvertible {
         guard authority.endIndex == rest.endIndex || defaultPort != nil else {
             throw ServerURLError("URL must not contain a path: \(text)")
         }
+
         address = .tcp(host: try Self.normalized(host, in: text), port: Int(number))
     }
 
@@ -91,6 +95,7 @@ package struct ServerURL: Sendable, Hashable, CustomStringConvertible {
             }
             return address
         }
+
         let refused = host.first { character in
             !(character.isLetter || character.isNumber || "-._~".contains(character))
         }
@@ -98,6 +103,7 @@ package struct ServerURL: Sendable, Hashable, CustomStringConvertible {
         if isPlaceholder(host) {
             throw ServerURLError("\"\(host)\" is a placeholder: write the address or name of the host: \(text)")
         }
+
         return host.lowercased()
     }
 
@@ -142,6 +148,7 @@ package enum ServerAddress: Sendable, Hashable {
             if tail.isEmpty { return (host, nil) }
             return tail.hasPrefix(":") ? (host, tail.dropFirst()) : nil
         }
+
         guard let colon = text.lastIndex(of: ":") else { return text.contains("]") ? nil : (text, nil) }
         let host = text[..<colon]
         return host.contains(":") || host.contains("]") ? nil : (host, text[text.index(after: colon)...])
@@ -164,9 +171,11 @@ enum IPv6Text {
         let pieces = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false)
         var bytes = [UInt8](repeating: 0, count: 16)
         guard inet_pton(AF_INET6, String(pieces[0]), &bytes) == 1 else { return nil }
+
         var buffer = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         guard inet_ntop(AF_INET6, bytes, &buffer, socklen_t(buffer.count)) != nil else { return nil }
         let address = String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+
         guard pieces.count == 2 else { return address }
         let zone = pieces[1].hasPrefix("25") && pieces[1].count > 2 ? pieces[1].dropFirst(2) : pieces[1]
         return zone.isEmpty ? nil : "\(address)%\(zone)"

@@ -45,9 +45,11 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
     var handler: (any RPCClientStreamHandler)?
     /// True if the outcome has been reported.
     var isEnded = false
+    /// True from the time when the unsent bytes reach the high-water mark until they fall below the low-water mark.
     var isFull = false
     package internal(set) var isReceivingPaused = false
     var isDelivering = false
+    /// The bytes that arrived during a pause. Their flow-control window is returned by `resumeReceiving`.
     var unreturnedWindowBytes = 0
     // Response headers and trailers.
     var httpStatus = 0
@@ -70,6 +72,7 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
     package func send(size: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         assert(eventLoop.inEventLoop)
         guard isLive, !outboundClosed, let connection else { return }
+
         connection.append(self, size: size, fill)
         connection.resume(self)
         connection.flushSoon()
@@ -90,8 +93,8 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
     /// Cancels the call. It has ended with CANCELLED when this returns.
     package func cancel() { abort(RPCStatus(.cancelled, "context canceled")) }
 
-    /// Ends the call with DEADLINE_EXCEEDED when the server has sent nothing on the whole connection for `time`. Unlike a
-    /// deadline, this lets a call wait behind others while bytes move. The call must have no deadline.
+    /// Ends the call with DEADLINE_EXCEEDED when the server has sent nothing on the whole connection for `time`. Unlike
+    /// a deadline, this lets a call wait behind others as long as bytes arrive. The call must have no deadline.
     package func limitSilence(to time: TimeAmount) {
         guard isLive, let connection else { return }
         silenceMax = time
@@ -104,9 +107,11 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
 
     package func resumeReceiving() {
         guard isReceivingPaused, let connection else { return }
+
         isReceivingPaused = false
         connection.giveBack(unreturnedWindowBytes, streamID: streamID)
         unreturnedWindowBytes = 0
+
         // If this is called from within `received`, the delivery in progress continues.
         if isDelivering { return }
         connection.deliverHeld(self)
@@ -126,6 +131,7 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
         guard !isEnded else { return }
         isEnded = true
         connection?.wheel.cancel(self)
+
         if let completion {
             self.completion = nil
             completion(RPCResult(status: status, message: message))
@@ -135,9 +141,11 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
         }
     }
 
+    /// Resets the call for reuse. Keeps its buffers if they are small.
     func recycle() {
         inbound.clear(capacityKept: RawBuffer.idleCapacityMax)
         outbound.clear(capacityKept: RawBuffer.idleCapacityMax)
+
         outboundClosed = false
         outboundDeferred = false
         remoteClosed = false

@@ -2,8 +2,10 @@ import NIOCore
 
 // Decodes responses and delivers them to the completion or handler of their call.
 extension ClientConnection {
+    /// Parses a header value of one to nine decimal digits.
     static func number(_ text: UnsafeRawBufferPointer) -> Int? {
         guard text.count >= 1, text.count <= 9 else { return nil }
+
         var number = 0
         for byte in text {
             guard byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9") else { return nil }
@@ -36,6 +38,7 @@ extension ClientConnection {
         inboundBufferedBytes += bytes.count
     }
 
+    /// Copies the borrowed bytes into their call's own buffer, before the read buffer is reused.
     func spillBorrowed() {
         guard let call = borrower else { return }
         borrower = nil
@@ -46,13 +49,16 @@ extension ClientConnection {
         let used = deliver(call.inbound.readable, call)
         call.inbound.consume(used)
         if call.position >= 0 { inboundBufferedBytes -= used }
+
         if call.isLive, call.position < 0, !call.isReceivingPaused { finishHeld(call) }
     }
 
+    /// Passes the complete messages at the start of `bytes` to the handler. Returns the number of bytes used.
     func deliver(_ bytes: UnsafeRawBufferPointer, _ call: ClientCall) -> Int {
         var used = 0
         call.isDelivering = true
         defer { call.isDelivering = false }
+
         while call.isLive, !call.isReceivingPaused {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[used...])
             switch MessageFraming.first(in: rest, limit: limits.receivedMessageBytesMax) {
@@ -77,9 +83,11 @@ extension ClientConnection {
             let status = RPCCode(rawValue: call.grpcStatus) ?? .unknown
             return status == .ok ? .ok : RPCStatus(status, call.grpcMessage)
         }
+
         if call.httpStatus != 0, call.httpStatus != 200 {
             return RPCStatus(Self.code(http: call.httpStatus), "unexpected HTTP status code \(call.httpStatus)")
         }
+
         let text = "stream terminated by RST_STREAM with error code: \(code.rawValue)"
         switch code {
         // Streams that a GOAWAY excludes end with this code. The GOAWAY's debug text has the reason.
@@ -111,6 +119,7 @@ extension ClientConnection {
         call.connection = nil
     }
 
+    /// Ends a unary call whose status is OK. The call fails unless it has received exactly one message.
     func complete(_ call: ClientCall) {
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
         let bytes = borrower === call ? borrowed : call.inbound.readable
@@ -133,6 +142,7 @@ extension ClientConnection {
     /// the call has failed.
     func plain(_ message: UnsafeRawBufferPointer, _ compressed: Bool, _ call: ClientCall) -> PlainMessage? {
         guard compressed else { return PlainMessage(bytes: nil) }
+
         guard call.isGzip, (try? gzip.decompress(message, bytesMax: limits.receivedMessageBytesMax)) != nil else {
             if call.position >= 0 {
                 call.abort(RPCStatus(.internal, "grpc: failed to decompress the received message"))
@@ -147,6 +157,7 @@ extension ClientConnection {
     }
 }
 
+/// The decompressed bytes of a message; nil if the message was not compressed and can be read in place.
 struct PlainMessage {
     let bytes: [UInt8]?
 

@@ -20,6 +20,8 @@ package final class ClientConnection: HTTP2Session {
     private(set) var pool: [ClientCall] = []
     /// The call whose response headers are being received. `streams` keeps it alive.
     private var headerCall: Unmanaged<ClientCall>?
+    /// The response of `borrower`, as a pointer into the current read buffer. It is copied only if the response does
+    /// not arrive in one part and end within this read.
     var borrowed = UnsafeRawBufferPointer(start: nil, count: 0)
     var borrower: ClientCall?
     private var writableAgain: [ClientCall] = []
@@ -49,10 +51,12 @@ package final class ClientConnection: HTTP2Session {
         self.transport = transport
         wheel = DeadlineWheel(loop: eventLoop)
         keepalive = KeepaliveTimer(configuration.keepalive, now: eventLoop.now)
+
         self.authority = .allocate(capacity: max(1, authority.utf8.count))
         _ = self.authority.initialize(from: authority.utf8)
         userAgent = .allocate(capacity: max(1, configuration.userAgent.utf8.count))
         _ = userAgent.initialize(from: configuration.userAgent.utf8)
+
         fields = .allocate(capacity: Self.names.count)
         let empty = Self.values[3].bytes
         let scheme = Self.values[isSecure ? 2 : 1].bytes
@@ -65,6 +69,7 @@ package final class ClientConnection: HTTP2Session {
         for (index, value) in values.enumerated() {
             fields.initializeElement(at: index, to: StaticHeaderBlock.field(Self.names[index].bytes, value))
         }
+
         super.init(
             limits: configuration.limits, isServer: false, output: OutputBuffer(allocator: ByteBufferAllocator()),
             now: eventLoop.now)
@@ -92,11 +97,13 @@ package final class ClientConnection: HTTP2Session {
         let call = make()
         call.completion = completion
         if isRefused(call) { return call }
+
         append(call, size: size, fill)
         if call.isEnded {
             call.connection = nil
             return call
         }
+
         call.outboundClosed = true
         submit(call, path, metadata, deadline)
         return call
@@ -110,6 +117,7 @@ package final class ClientConnection: HTTP2Session {
         let call = make()
         call.handler = handler
         if isRefused(call) { return call }
+
         if deadline == nil, isFull {
             // nghttp2 would queue the stream until another one ends, which may never happen.
             let text = "the server allows \(streams.count) streams on one connection, and so many are open"
@@ -117,6 +125,7 @@ package final class ClientConnection: HTTP2Session {
             call.connection = nil
             return call
         }
+
         submit(call, path, metadata, deadline)
         return call
     }
@@ -135,6 +144,7 @@ package final class ClientConnection: HTTP2Session {
         return call
     }
 
+    /// Ends the call with UNAVAILABLE and returns true if the connection accepts no new calls.
     private func isRefused(_ call: ClientCall) -> Bool {
         guard isClosed || isGoingAway || session == nil else { return false }
         call.end(unavailable, message: UnsafeRawBufferPointer(start: nil, count: 0))
@@ -155,12 +165,14 @@ package final class ClientConnection: HTTP2Session {
                     "grpc: trying to send message larger than max (\(size) vs. \(limits.sentMessageBytesMax))"))
             return
         }
+
         let prefix = MessageFraming.prefixBytes
         if configuration.compressesRequests {
             let plain = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
             defer { plain.deallocate() }
             if size > 0 { fill(plain) }
             gzip.compress(UnsafeRawBufferPointer(plain))
+
             MessageFraming.writePrefix(call.outbound.reserve(prefix), length: gzip.output.count, compressed: true)
             call.outbound.commit(prefix)
             call.outbound.append(gzip.output.readable)
@@ -172,18 +184,22 @@ package final class ClientConnection: HTTP2Session {
             call.outbound.commit(prefix + size)
             if call.position >= 0 { outboundBufferedBytes += prefix + size }
         }
+
         if call.outbound.count >= limits.streamHighWaterBytes { call.isFull = true }
     }
 
     private func submit(
         _ call: ClientCall, _ path: RPCPath, _ metadata: [(name: String, value: String)], _ deadline: NIODeadline?
     ) {
+        // The third field is `:path`. The others are the same for all calls.
         fields[2].value = path.bytes.baseAddress
         fields[2].valuelen = path.bytes.count
+
         var provider = nghttp2_data_provider()
         let pointer = Unmanaged.passUnretained(call as HTTP2Stream).toOpaque()
         provider.source.ptr = pointer
         provider.read_callback = readData
+
         let id: Int32
         if metadata.isEmpty, deadline == nil, !configuration.compressesRequests {
             id = nghttp2_submit_request(session, nil, fields.baseAddress, fields.count, &provider, pointer)
@@ -200,12 +216,14 @@ package final class ClientConnection: HTTP2Session {
                 return nghttp2_submit_request(session, nil, &all, all.count, &provider, pointer)
             }
         }
+
         guard id >= 0 else {
             isGoingAway = true
             call.end(unavailable, message: UnsafeRawBufferPointer(start: nil, count: 0))
             call.connection = nil
             return
         }
+
         adopt(call, id: id)
         outboundBufferedBytes += call.outbound.count
         flushSoon()
@@ -226,6 +244,7 @@ package final class ClientConnection: HTTP2Session {
         isReceiving = true
         now = eventLoop.now
         keepalive.bytesRead(now: now)
+
         if !receive(bytes) {
             isReceiving = false
             flush()
@@ -242,6 +261,7 @@ package final class ClientConnection: HTTP2Session {
         guard !isReceiving, !isFlushQueued, !isClosed else { return }
         isFlushQueued = true
         if let flushTask { return eventLoop.execute(flushTask) }
+
         let me = NIOLoopBound(self, eventLoop: eventLoop)
         let task: @Sendable () -> Void = {
             me.value.isFlushQueued = false
@@ -257,15 +277,19 @@ package final class ClientConnection: HTTP2Session {
         guard !isClosed, !isFlushing, !isInsideLibrary else { return }
         isFlushing = true
         defer { isFlushing = false }
+
         while transport.isWritable {
             let more = drain(upTo: Self.flushBytes)
             let count = output.bytes.readableBytes
             if count > 0 { transport.write(output) }
+
             let calls = writableAgain
             if !calls.isEmpty { writableAgain.removeAll(keepingCapacity: true) }
             for call in calls where call.isLive { call.handler?.writable() }
+
             if !more, calls.isEmpty, count < Self.flushBytes { break }
         }
+
         if isFinished { transport.closeNow() }
     }
 
@@ -275,9 +299,11 @@ package final class ClientConnection: HTTP2Session {
         guard !isClosed else { return }
         isClosed = true
         isGoingAway = true
+
         while !streams.isEmpty { end(at: streams.count - 1, unavailable) }
         for call in pool { call.connection = nil }
         pool = []
+
         headerCall = nil
         borrower = nil
         writableAgain = []
@@ -286,10 +312,13 @@ package final class ClientConnection: HTTP2Session {
         invalidate()
     }
 
+    /// Handles the keepalive timer. Returns the time of the next check.
     func checkTimers(now: NIODeadline) -> NIODeadline {
         if !configuration.pingsWithoutCalls, streams.isEmpty {
+            // Treating the idle connection as active keeps the timer from sending a ping.
             keepalive.bytesRead(now: now)
         }
+
         switch keepalive.check(now: now) {
         case .wait(let until): return until
         case .ping(let until):
@@ -339,11 +368,13 @@ package final class ClientConnection: HTTP2Session {
 
     override func dataReceived(streamID: Int32, bytes: UnsafeRawBufferPointer) {
         guard let call = call(streamID), !call.isEnded else { return giveBack(bytes.count, streamID: streamID) }
+
         if call.isReceivingPaused {
             call.unreturnedWindowBytes += bytes.count
         } else {
             giveBack(bytes.count, streamID: streamID)
         }
+
         if call.completion != nil {
             if call.inbound.isEmpty, borrower == nil {
                 borrowed = bytes
@@ -367,6 +398,7 @@ package final class ClientConnection: HTTP2Session {
     override func streamClosed(streamID: Int32, code: HTTP2ErrorCode) {
         guard let session, let pointer = nghttp2_session_get_stream_user_data(session, streamID) else { return }
         if headerCall?.toOpaque() == pointer { headerCall = nil }
+
         // Do not retain the call here: `end` reuses its object only if nothing else refers to it.
         let (position, status) = Unmanaged<ClientCall>.fromOpaque(pointer)._withUnsafeGuaranteedRef {
             ($0.position, outcome($0, code))
@@ -374,6 +406,7 @@ package final class ClientConnection: HTTP2Session {
         end(at: position, status)
     }
 
+    /// Ends the call at `position`. Keeps its object for reuse if nothing else refers to it.
     private func end(at position: Int, _ status: RPCStatus) {
         var call = unsafeDowncast(removeStream(at: position), to: ClientCall.self)
         wheel.cancel(call)
@@ -381,6 +414,7 @@ package final class ClientConnection: HTTP2Session {
             nghttp2_session_consume_connection(session, call.unreturnedWindowBytes)
             call.unreturnedWindowBytes = 0
         }
+
         if call.handler != nil, !call.isEnded, status.isOK, !call.inbound.isEmpty {
             guard !call.isReceivingPaused else {
                 // The last messages have not been delivered yet. The call stays open until its owner has taken them.
@@ -393,6 +427,7 @@ package final class ClientConnection: HTTP2Session {
         } else {
             call.end(status, message: .init(start: nil, count: 0))
         }
+
         if let borrower, borrower === call { self.borrower = nil }
         if !isClosed, pool.count < Self.poolMax, isKnownUniquelyReferenced(&call) {
             call.recycle()
@@ -416,7 +451,7 @@ package final class ClientConnection: HTTP2Session {
 
 /// Text whose bytes are never freed.
 struct ImmortalText: @unchecked Sendable {
-    // Written only in `init`, and never freed.
+    // The bytes are written only in `init`, and never freed.
     let bytes: UnsafeMutableBufferPointer<UInt8>
 
     init(_ text: String) { bytes = StaticHeaderBlock.immortal(text) }

@@ -16,10 +16,10 @@ final class ClientHandler: ChannelDuplexHandler {
     private var timer: ClientTimer?
     private var isClosed = false
     private var isEstablished = false
-    /// The reason for closing the connection. It is reported only when the connection has closed. A caller that learns
-    /// it earlier may end the process before the TLS alert for the server has been sent.
+    /// The reason for closing the connection. It is reported only when the connection has closed. A caller that learned
+    /// it earlier could exit before the TLS alert for the server has been sent.
     private var reason: RPCStatus?
-    /// The first byte of a TLS alert (RFC 8446, 5.1). A server that expects TLS answers with an alert if the client
+    /// The first byte of a TLS alert (RFC 8446, 5.1). A server that expects TLS responds with an alert if the client
     /// does not use it.
     private static let alertRecord: UInt8 = 21
 
@@ -61,17 +61,21 @@ final class ClientHandler: ChannelDuplexHandler {
             ready.fail(RPCStatus(.unavailable, "connection error: the server does not speak HTTP/2"))
             return context.close(promise: nil)
         }
+
         begin()
     }
 
     private func begin() {
         guard connection == nil, !isClosed, let context else { return }
+
         let connection = ClientConnection(
             eventLoop: context.eventLoop, configuration: configuration, authority: authority,
             isSecure: security != nil, transport: self)
         self.connection = connection
+
         let timer = ClientTimer(self)
         self.timer = timer
+
         connection.flush()
         timerFired(now: context.eventLoop.now)
     }
@@ -88,11 +92,15 @@ final class ClientHandler: ChannelDuplexHandler {
     private func closed() {
         guard !isClosed else { return }
         isClosed = true
+
         let hint = security == nil && connection != nil ? "; does it want TLS (https://)?" : ""
         let text = "connection error: the server closed the connection at once\(hint)"
+        // This has no effect if the connection was established, because the promise is then already complete.
         ready.fail(reason ?? RPCStatus(.unavailable, text))
+
         if let timer { connection?.wheel.cancel(timer) }
         timer = nil
+
         let last = connection
         connection = nil
         last?.connectionClosed()
@@ -100,6 +108,7 @@ final class ClientHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let connection else { return }
+
         if !isEstablished, security == nil, unwrapInboundIn(data).readableBytesView.first == Self.alertRecord {
             ready.fail(RPCChannel.serverWantsTLS)
         }
@@ -139,7 +148,7 @@ final class ClientHandler: ChannelDuplexHandler {
 }
 
 private final class ClientTimer: DeadlineEntry {
-    // Weak: another entry that is due in the same tick may close the connection first.
+    // The reference is weak, because another entry that is due in the same tick may close the connection first.
     private weak var handler: ClientHandler?
 
     init(_ handler: ClientHandler) { self.handler = handler }

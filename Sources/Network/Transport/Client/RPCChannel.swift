@@ -32,7 +32,7 @@ package final class RPCChannel: Sendable {
     package let closed: EventLoopFuture<Void>
     private let bound: NIOLoopBound<ClientConnection>
 
-    /// The error that `connect` throws if the server's answer shows that it expects TLS.
+    /// The error that `connect` throws if the server's response shows that it expects TLS.
     package static let serverWantsTLS = RPCStatus(
         .unavailable, "connection error: the server wants TLS (https://)")
 
@@ -46,7 +46,7 @@ package final class RPCChannel: Sendable {
     package var connection: ClientConnection { bound.value }
 
     /// Connects to a server. Returns when calls can be made, which is after the TLS handshake if `security` is given.
-    /// If the task is cancelled, closes the connection and ends. Throws UNAVAILABLE with the reason.
+    /// If the task is cancelled, closes the connection. Throws UNAVAILABLE with the reason.
     package static func connect(
         to address: ServerAddress, from localAddress: String? = nil, on group: any EventLoopGroup,
         configuration: ClientConfiguration = ClientConfiguration(), security: PipelineSecurity? = nil
@@ -98,7 +98,8 @@ package final class RPCChannel: Sendable {
         if configuration.authority == nil, case .tcp(let host, let port) = address {
             authority = ServerAddress.join(host, port)
         }
-        // One promise for each address that is tried.
+
+        // Each address that is tried gets its own channel, and so its own promise.
         let attempts = NIOLockedValueBox<[ObjectIdentifier: Ready]>([:])
         let channel = try await OutgoingChannel.connect(
             to: address, from: localAddress, on: eventLoop, timeout: configuration.connectTimeout,
@@ -115,6 +116,7 @@ package final class RPCChannel: Sendable {
                 attempts.withLockedValue { $0[ObjectIdentifier(channel)] = ready }
                 // Close the channel here, on the loop. The loop may have stopped by the time the task below resumes.
                 ready.futureResult.whenFailure { _ in channel.close(promise: nil) }
+
                 let handler = ClientHandler(
                     configuration: configuration, security: security, authority: authority, ready: ready)
                 do {
@@ -125,13 +127,16 @@ package final class RPCChannel: Sendable {
                     throw error
                 }
             })
+
         guard let ready = attempts.withLockedValue({ $0[ObjectIdentifier(channel)] }) else {
             throw RPCStatus(.unavailable, "connection error: closed before it was ready")
         }
+
         let timeout = eventLoop.scheduleTask(deadline: deadline) {
             ready.fail(RPCStatus(.unavailable, "connection error: timed out"))
         }
         defer { timeout.cancel() }
+
         return try await withTaskCancellationHandler {
             RPCChannel(try await ready.futureResult.get(), channel: channel)
         } onCancel: {
@@ -175,6 +180,7 @@ package final class RPCChannel: Sendable {
                                 returning: result.status.isOK
                                     ? .success([UInt8](result.message)) : .failure(result.status))
                         })
+
                     let isCancelled = running.withLockedValue { running in
                         running.call = call
                         return running.isCancelled
@@ -189,6 +195,7 @@ package final class RPCChannel: Sendable {
             }
             if let call { eventLoop.execute { call.cancel() } }
         }
+
         running.withLockedValue { $0.call = nil }
         return try result.get()
     }

@@ -2,7 +2,7 @@ import DequeModule
 import NIOConcurrencyHelpers
 import NIOCore
 
-/// A streaming call as an asynchronous sequence of responses. Made for tools; `ClientConnection.stream` costs less.
+/// A streaming call as an asynchronous sequence of responses. It suits tools; `ClientConnection.stream` is cheaper.
 ///
 /// Any thread may use it, but only one task at a time may iterate, and one may send. Up to `readAheadMax` responses are
 /// read in advance; then the server must wait. The sequence ends when the call ends with OK, and otherwise throws its
@@ -48,6 +48,7 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
             let outcome = state.withLockedValue { $0.outcome }
             if let outcome { throw outcome }
             if state.withLockedValue({ $0.isWritable }) { break }
+
             await withCheckedContinuation { continuation in
                 let goOn = state.withLockedValue { state in
                     if state.isWritable || state.outcome != nil { return true }
@@ -57,6 +58,7 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
                 if goOn { continuation.resume() }
             }
         }
+
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             onLoop { stream, call in
                 call.send(message)
@@ -107,6 +109,7 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
             defer { state.reader = nil }
             return (state.reader, pause ? state.call : nil)
         }
+
         pause?.pauseReceiving()
         reader?.resume()
     }
@@ -121,6 +124,7 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
             }
             return (state.reader, state.writer)
         }
+
         reader?.resume()
         writer?.resume()
     }
@@ -161,10 +165,12 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
             guard let message = state.messages.popFirst() else {
                 return (state.outcome.map { .ended($0) } ?? .nothing, nil)
             }
+
             guard state.isPaused, state.messages.count <= Self.readAheadLow else { return (.message(message), nil) }
             state.isPaused = false
             return (.message(message), state.call)
         }
+
         if let resume { eventLoop.execute { resume.resumeReceiving() } }
         return taken
     }

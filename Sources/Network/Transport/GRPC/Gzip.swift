@@ -32,15 +32,19 @@ final class Gzip {
             invariant(status == Z_OK, "zlib: cannot initialise")
             isInflaterReady = true
         }
+
         inflateReset(&inflater)
         inflater.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: UInt8.self).baseAddress)
         inflater.avail_in = UInt32(clamping: input.count)
+
         while true {
+            // One byte beyond the limit is enough to detect that the message is too large.
             let room = output.reserve(min(Self.chunkBytes, bytesMax - output.count + 1))
             inflater.next_out = room.bindMemory(to: UInt8.self).baseAddress
             inflater.avail_out = UInt32(room.count)
             let status = inflate(&inflater, Z_NO_FLUSH)
             output.commit(room.count - Int(inflater.avail_out))
+
             guard output.count <= bytesMax else { throw .tooLarge }
             if status == Z_STREAM_END {
                 if inflater.avail_in == 0 { return }
@@ -61,6 +65,7 @@ final class Gzip {
             invariant(status == Z_OK, "zlib: cannot initialise")
             isDeflaterReady = true
         }
+
         deflateReset(&deflater)
         var status = Z_OK
         var rest = input
@@ -68,9 +73,11 @@ final class Gzip {
             let part = UnsafeRawBufferPointer(rebasing: rest.prefix(1 << 30))
             deflater.next_in = UnsafeMutablePointer(mutating: part.bindMemory(to: UInt8.self).baseAddress)
             deflater.avail_in = UInt32(part.count)
+
             let room = output.reserve(Self.chunkBytes)
             deflater.next_out = room.bindMemory(to: UInt8.self).baseAddress
             deflater.avail_out = UInt32(room.count)
+
             status = deflate(&deflater, part.count == rest.count ? Z_FINISH : Z_NO_FLUSH)
             invariant(status == Z_OK || status == Z_STREAM_END || status == Z_BUF_ERROR, "zlib: cannot compress")
             output.commit(room.count - Int(deflater.avail_out))

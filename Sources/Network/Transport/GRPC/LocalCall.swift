@@ -5,18 +5,18 @@ package import NIOCore
 /// The caller's side of a call that is made within the process, to the services of the caller's event loop. The service
 /// sees an ordinary `RPCCall`.
 ///
-/// The answer is buffered here until the caller takes it. The service pauses while the buffer is full. Owner: the event
-/// loop.
+/// The response is buffered here until the caller takes it. The service pauses while the buffer is full. Owner: the
+/// event loop.
 package final class LocalCall {
-    /// A part of an answer.
+    /// A part of a response.
     package enum Part {
-        /// A piece of a message. `isLast` is true for the message's final piece.
+        /// A slice of a message. `isLast` is true for the message's final slice.
         case message(ByteBuffer, isLast: Bool)
         /// The call is over. Nothing follows.
         case end(RPCStatus)
     }
 
-    /// `RPCCall.isWritable` becomes false when this many bytes of the answer are buffered.
+    /// `RPCCall.isWritable` becomes false when this many bytes of the response are buffered.
     private static let highWaterBytes = 64 << 10
     /// The service may continue when fewer bytes than this are buffered.
     private static let lowWaterBytes = 16 << 10
@@ -27,7 +27,8 @@ package final class LocalCall {
     package var origin: ConnectionInfo?
     /// The user for whom the call is made, in a type of the application. It replaces tokens and certificates.
     package var principal: (any Sendable)?
-    /// True while the request may get more messages. Call `deliver` when it has, and when this becomes false.
+    /// True while the request may get more messages. Call `deliver` when a message arrives, and when this becomes
+    /// false.
     package var isRequestOpen = false
     /// The loop whose counters include the call; nil for a call that the server makes by itself.
     private var loop: ServerLoop?
@@ -64,6 +65,7 @@ package final class LocalCall {
         self.connection = connection
         origin = connection
         self.responseReady = responseReady
+
         call = RPCCall(eventLoop: eventLoop)
         call.method = method
         call.startedAt = eventLoop.now
@@ -87,6 +89,7 @@ package final class LocalCall {
             }
             call.deadline = call.startedAt + time
         }
+
         self.origin = origin
         loop = reply.loop
         countsBytes = !reply.isHTTP2
@@ -102,14 +105,18 @@ package final class LocalCall {
         call.startedAt = call.eventLoop.now
         loop?.noteStart(of: call)
         if let deadline = call.deadline { loop?.wheel.schedule(call, due: deadline) }
+
         guard call.method.kind.takesOneMessage else { return beginStream(nextRequest) }
+
         let message: Bytes
         do throws(RPCStatus) { message = try nextRequest() ?? Bytes() } catch { return call.fail(error) }
         isRequestOpen = false
+
         if call.method.kind == .unary {
             noteReceived(message)
             return message.withUnsafeBytes { dispatcher.unary(call, message: $0) }
         }
+
         var rest = [message]
         beginStream { () throws(RPCStatus) -> Bytes? in rest.popLast() }
     }
@@ -124,6 +131,7 @@ package final class LocalCall {
         let handler = dispatcher.callStarted(call)
         guard call.isLive else { return }
         guard let handler else { return call.fail(RPCStatus(.unimplemented, "unimplemented")) }
+
         call.handler = handler
         deliver()
     }
@@ -133,6 +141,7 @@ package final class LocalCall {
         guard !isDelivering else { return }
         isDelivering = true
         defer { isDelivering = false }
+
         while call.isLive, !call.isReceivingPaused, let nextRequest {
             do throws(RPCStatus) {
                 if let message = try nextRequest() {
@@ -174,7 +183,7 @@ package final class LocalCall {
         source?.cancelled()
     }
 
-    // MARK: The answer, from the service
+    // MARK: The response, from the service
 
     var isWritable: Bool {
         if waitingBytes < Self.highWaterBytes { return true }
@@ -210,6 +219,7 @@ package final class LocalCall {
         nextRequest = nil
         call.handler = nil
         call.local = nil
+
         let now = call.eventLoop.now
         if let loop {
             loop.wheel.cancel(call)
@@ -217,6 +227,7 @@ package final class LocalCall {
         } else if call.method.kind == .unary {
             dispatcher.unaryEnded(call, after: now - call.startedAt)
         }
+
         add(.end(status))
     }
 
@@ -226,6 +237,7 @@ package final class LocalCall {
             if isLast { loop?.counters.messagesSent[call.method.index] += 1 }
             if countsBytes { loop?.counters.sentBytes += UInt64(bytes.readableBytes) }
         }
+
         parts.append(part)
         notify()
     }
@@ -237,15 +249,16 @@ package final class LocalCall {
         call.eventLoop.assumeIsolated().execute { [self] in responseReady?() }
     }
 
-    // MARK: The answer, to the caller
+    // MARK: The response, to the caller
 
-    /// Takes the next part of the answer. Returns nil if none is available yet; `responseReady` is called later.
+    /// Takes the next part of the response. Returns nil if none is available yet; `responseReady` is called later.
     package func next() -> Part? {
         if parts.isEmpty { produce() }
         guard let part = parts.popFirst() else {
             isAwaited = true
             return nil
         }
+
         switch part {
         case .message(let bytes, _):
             waitingBytes -= bytes.readableBytes
@@ -268,6 +281,7 @@ package final class LocalCall {
                 self.body = nil
                 return call.close(with: RPCStatus(.internal, "grpc: the response's length was wrong"))
             }
+
             if slice.readableBytes > 0 { add(.message(slice, isLast: !more)) }
             guard !more else { return }
             self.body = nil

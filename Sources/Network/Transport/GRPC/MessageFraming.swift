@@ -22,9 +22,11 @@ enum MessageFraming {
         guard bytes.count >= prefixBytes else { return .incomplete }
         let flags = bytes[0]
         guard flags <= 1 else { return .badFlags(flags) }
+
         let length = Int(UInt32(bigEndian: bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
         guard length <= limit else { return .tooLarge(length) }
         guard bytes.count - prefixBytes >= length else { return .incomplete }
+
         let message = UnsafeRawBufferPointer(rebasing: bytes[prefixBytes..<prefixBytes + length])
         return .message(message, compressed: flags == 1, framedBytes: prefixBytes + length)
     }
@@ -42,11 +44,13 @@ enum GRPCTimeout {
     /// Returns nil if the text is malformed.
     static func parse(_ text: UnsafeRawBufferPointer) -> TimeAmount? {
         guard text.count >= 2, text.count <= 9 else { return nil }
+
         var value: Int64 = 0
         for byte in text.dropLast() {
             guard byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9") else { return nil }
             value = value * 10 + Int64(byte - UInt8(ascii: "0"))
         }
+
         switch text[text.count - 1] {
         case UInt8(ascii: "H"): return .seconds(min(value, 1_000_000) * 3600)
         case UInt8(ascii: "M"): return .seconds(min(value, 60_000_000) * 60)
@@ -64,6 +68,7 @@ enum GRPCTimeout {
         let units: [(Int64, String)] = [
             (1, "n"), (1000, "u"), (1_000_000, "m"), (1_000_000_000, "S"), (60_000_000_000, "M"),
         ]
+
         for (size, name) in units where nanoseconds / size < 100_000_000 {
             return "\(nanoseconds / size)\(name)"
         }

@@ -14,14 +14,17 @@ extension RPCCall {
     /// Passes the request to `responder` before its body, if the responder reads that body as it arrives.
     func respondIfStreamed(with responder: any HTTPResponder, info: ConnectionInfo) {
         guard request.isPost, let server else { return }
+
         let head = httpRequest(info)
         guard head.header("content-length") == nil, responder.readsAsItArrives(head) else { return }
+
         let reply = HTTPReply(eventLoop: eventLoop, target: .http2(self))
         input = HTTPInput(bytesMax: server.limits.httpBodyBytesMax) { [weak self] count in
             guard let self, isLive, let server = self.server else { return }
             if keptBytes == 0 { noteHolding(server) }
             keptBytes = count
         }
+
         reply.input = input
         responder.respond(to: head, reply: reply)
     }
@@ -43,12 +46,14 @@ extension RPCCall {
     /// Sends a part of the response that `HTTPReply` has received.
     func respond(_ part: HTTPReply.Part) {
         guard isLive, let server else { return }
+
         if server.loop.memory.isExhausted {
             // Thousands of streams can ask for large responses, such as metrics, before anything is sent.
             isFinished = true
             server.reset(streamID: streamID, code: .enhanceYourCalm)
             return server.flushSoon()
         }
+
         defer { server.reportHeld() }
         switch part {
         case .whole(let response):
@@ -61,6 +66,7 @@ extension RPCCall {
         case .end:
             endHTTP()
         }
+
         server.resume(self)
         server.flushSoon()
     }
@@ -68,16 +74,20 @@ extension RPCCall {
     private func submit(_ response: HTTPResponse, length: Int?, _ server: ServerConnection) {
         guard let session = server.session else { return }
         headersSubmitted = true
+
         var list = [(name: ":status", value: "\(response.status)")]
         list.append(contentsOf: response.headers.map { (name: $0.name, value: $0.value) })
         if let length { list.append((name: "content-length", value: "\(length)")) }
+
         if !String(decoding: request.methodName, as: UTF8.self).elementsEqual("HEAD") {
             appendHTTP(response.body, server)
         }
+
         var provider = nghttp2_data_provider()
         provider.source.ptr = Unmanaged.passUnretained(self as HTTP2Stream).toOpaque()
         provider.read_callback = readData
         _ = withHeaderFields(list) { nghttp2_submit_response(session, streamID, $0, $1, &provider) }
+
         server.takeTurns(streamID: streamID)
         server.payloadSent()
     }

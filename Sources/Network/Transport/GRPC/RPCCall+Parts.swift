@@ -43,13 +43,16 @@ extension RPCCall {
                     .copyMemory(from: UnsafeRawBufferPointer(rebasing: shared.bytes[range]))
             }
         }
+
         guard isLive, checkSize(prefixSize + range.count) else { return }
         noteHolding(server)
         appendToParts(size: prefixSize, messageBytes: prefixSize + range.count, fill)
+
         parts.append(.shared(shared, range))
         partsBytes += range.count
         shared.holderCount += 1
         if shared.holderCount == 1 { server.loop.noteHeld(shared.bytes.count) }
+
         server.loop.counters.messagesSent[method.index] += 1
         if bufferedBytes >= server.limits.streamHighWaterBytes { isFull = true }
         messageAppended()
@@ -64,6 +67,7 @@ extension RPCCall {
             buffer = RawBuffer(meter: server?.buffers)
             parts.append(.own(buffer))
         }
+
         let framedBytes = MessageFraming.prefixBytes + size
         let room = buffer.reserve(framedBytes)
         MessageFraming.writePrefix(room, length: messageBytes, compressed: false)
@@ -78,6 +82,7 @@ extension RPCCall {
         while room > 0, let part = parts.first {
             let count = min(room, part.count)
             let isLastSlice = count == part.count
+
             switch part {
             case .own(let buffer):
                 outbound.append(UnsafeRawBufferPointer(rebasing: buffer.readable[..<count]))
@@ -87,11 +92,13 @@ extension RPCCall {
                 outbound.append(UnsafeRawBufferPointer(rebasing: shared.bytes[range.lowerBound..<end]))
                 parts[0] = .shared(shared, end..<range.upperBound)
             }
+
             room -= count
             partsBytes -= count
             server.outboundBufferedBytes += count
             if isLastSlice { release(parts.removeFirst()) }
         }
+
         if parts.isEmpty, isFinished { outboundClosed = true }
     }
 

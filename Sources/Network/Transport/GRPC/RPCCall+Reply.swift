@@ -16,32 +16,35 @@ extension RPCCall {
     /// Messages below this size are not compressed, even if the client asked for gzip.
     static let compressedBytesMin = 256
 
-    /// Answers with one message of `size` bytes and OK. `fill` must write all of the bytes.
+    /// Responds with one message of `size` bytes and OK. `fill` must write all of the bytes.
     package func reply(size: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         guard append(size: size, fill) else { return }
         close(with: .ok)
     }
 
-    /// Answers with one message and OK.
+    /// Responds with one message and OK.
     package func reply(_ bytes: [UInt8]) {
         reply(size: bytes.count) { target in bytes.withUnsafeBytes { target.copyMemory(from: $0) } }
     }
 
-    /// Answers with one message of exactly `length` bytes and OK. `body` produces the bytes as the client takes them.
+    /// Responds with one message of exactly `length` bytes and OK. `body` produces the bytes as the client takes them.
     /// If it produces another number of bytes, the stream is reset.
     package func reply(length: Int, body: any SlicedBody) {
         guard isLive, let server else { return local.map { $0.take(body, length: length) } ?? body.cancelled() }
         guard checkSize(length) else { return body.cancelled() }
         if length == 0 { return reply(size: 0) { _ in } }
+
         MessageFraming.writePrefix(
             outbound.reserve(MessageFraming.prefixBytes), length: length, compressed: false)
         outbound.commit(MessageFraming.prefixBytes)
         server.outboundBufferedBytes += MessageFraming.prefixBytes
         server.loop.counters.messagesSent[method.index] += 1
+
         bodyBytesLeft = length
         self.body = body
         keptBytes = body.heldBytes
         takesTurns = true
+
         submitHeaders()
         server.resume(self)
         server.flushSoon()
@@ -50,6 +53,7 @@ extension RPCCall {
     /// Sends the messages of `source` as the client takes them, and then OK.
     package func stream(from source: any RPCMessageSource) {
         guard isLive, let server else { return local.map { $0.take(source) } ?? source.cancelled() }
+
         self.source = source
         takesTurns = true
         submitHeaders()
@@ -105,9 +109,11 @@ extension RPCCall {
             isReceivingPaused = false
             return local?.deliver() ?? ()
         }
+
         isReceivingPaused = false
         server.giveBack(unreturnedWindowBytes, streamID: streamID)
         unreturnedWindowBytes = 0
+
         // If this is called from within `received`, the delivery in progress continues.
         if isDelivering { return }
         server.deliverHeld(self)
@@ -125,8 +131,10 @@ extension RPCCall {
             local?.append(size: size, fill)
             return true
         }
+
         guard checkSize(size) else { return false }
         noteHolding(server)
+
         let prefix = MessageFraming.prefixBytes
         if !parts.isEmpty {
             appendToParts(size: size, messageBytes: size, fill)
@@ -139,6 +147,7 @@ extension RPCCall {
             outbound.commit(prefix + size)
             server.outboundBufferedBytes += prefix + size
         }
+
         server.loop.counters.messagesSent[method.index] += 1
         if bufferedBytes >= server.limits.streamHighWaterBytes { isFull = true }
         return true
@@ -151,9 +160,11 @@ extension RPCCall {
         let plain = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
         defer { plain.deallocate() }
         fill(plain)
+
         let gzip = server.loop.gzip
         gzip.compress(UnsafeRawBufferPointer(plain))
         let count = gzip.output.count
+
         MessageFraming.writePrefix(
             outbound.reserve(MessageFraming.prefixBytes), length: count, compressed: true)
         outbound.commit(MessageFraming.prefixBytes)
@@ -179,10 +190,12 @@ extension RPCCall {
     /// Ends the call because it holds too much memory, although the client has not sent or read everything.
     func cut(_ status: RPCStatus) {
         guard let server else { return }
+
         let hasResponded = headersSubmitted
         server.inboundBufferedBytes -= inbound.count
         inbound.clear(capacityKept: 0)
         dropParts()
+
         if isFinished || isPlainHTTP || bodyBytesLeft > 0 {
             // A complete response or a part of a message is waiting. Only a reset frees its memory.
             self.status = status
@@ -200,6 +213,7 @@ extension RPCCall {
             server.outboundBufferedBytes -= outbound.truncate(to: Self.frameBytesMax)
             submitTrailers()
         }
+
         reportCancelled(hasResponded: hasResponded)
         server.flushSoon()
     }
@@ -211,9 +225,11 @@ extension RPCCall {
     func close(with status: RPCStatus) {
         assert(eventLoop.inEventLoop)
         guard isLive else { return }
+
         isFinished = true
         if !status.isOK { self.status = status }
         guard let server else { return local?.end(status) ?? () }
+
         server.loop.wheel.cancel(self)
         if bodyBytesLeft > 0 {
             // A message was sent partly and will not be completed. Only a reset can tell this to the client.
@@ -229,23 +245,27 @@ extension RPCCall {
             submitHeaders()
             if !isRefilling { server.resume(self) }
         }
+
         server.flushSoon()
     }
 
     private func submitHeaders() {
         guard !headersSubmitted, let session = server?.session else { return }
         headersSubmitted = true
+
         let block = request.encoding == .gzip ? ResponseHeaders.gzip : ResponseHeaders.plain
         var provider = nghttp2_data_provider()
         provider.source.ptr = Unmanaged.passUnretained(self as HTTP2Stream).toOpaque()
         provider.read_callback = readData
         nghttp2_submit_response(session, streamID, block.fields, block.count, &provider)
+
         if takesTurns || outbound.count > 16 * 1024 { server?.takeTurns(streamID: streamID) }
         server?.payloadSent()
     }
 
     func submitTrailers() {
         guard let server, let session = server.session else { return }
+
         if status.isOK {
             let block = ResponseHeaders.okTrailers
             nghttp2_submit_trailer(session, streamID, block.fields, block.count)
@@ -256,6 +276,7 @@ extension RPCCall {
             ]
             _ = withHeaderFields(list) { nghttp2_submit_trailer(session, streamID, $0, $1) }
         }
+
         if !remoteClosed { server.resetAfterEnd() }
     }
 
@@ -263,11 +284,12 @@ extension RPCCall {
         submitTrailersOnly(server, httpStatus: "200", acceptEncoding: false)
     }
 
-    /// Answers with headers only. `httpStatus` is not 200 if the request is not valid gRPC.
+    /// Responds with headers only. `httpStatus` is not 200 if the request is not valid gRPC.
     func submitTrailersOnly(_ server: ServerConnection, httpStatus: String, acceptEncoding: Bool) {
         guard let session = server.session else { return }
         headersSubmitted = true
         isFinished = true
+
         var list = [
             (name: ":status", value: httpStatus), (name: "content-type", value: "application/grpc"),
             (name: "grpc-status", value: "\(status.code.rawValue)"),
@@ -276,18 +298,22 @@ extension RPCCall {
             list.append((name: "grpc-message", value: PercentEncoding.encode(status.message)))
         }
         if acceptEncoding { list.append((name: "grpc-accept-encoding", value: "gzip")) }
+
         _ = withHeaderFields(list) { nghttp2_submit_response(session, streamID, $0, $1, nil) }
         if !remoteClosed { server.resetAfterEnd() }
         server.payloadSent()
         server.flushSoon()
     }
 
-    // MARK: Production as the peer takes it
+    // MARK: Producing the response as the client reads it
 
+    /// Moves more of the response into `outbound`, from the parts, the body or the source of messages.
     func refill() {
         guard let server else { return }
+
         // The client takes data, so it does not count as slow.
         holdsSince = server.loop.memory.age
+
         if !parts.isEmpty {
             refillFromParts(server)
         } else if body != nil {
@@ -305,20 +331,24 @@ extension RPCCall {
 
     private func refillFromBody(_ server: ServerConnection) {
         guard let body else { return }
+
         let sliceBytes = min(server.limits.sliceBytes, bodyBytesLeft)
         server.loop.slice.clear()
         let more = body.next(maxBytes: sliceBytes, into: &server.loop.slice)
         let count = server.loop.slice.readableBytes
+
         let left = bodyBytesLeft - count
         guard left >= 0, more == (left > 0) else {
             self.body = nil
             if more { body.cancelled() }
             return close(with: RPCStatus(.internal, "grpc: the response's length was wrong"))
         }
+
         server.loop.slice.withUnsafeReadableBytes { outbound.append($0) }
         server.outboundBufferedBytes += count
         keptBytes = left == 0 ? 0 : body.heldBytes
         bodyBytesLeft = left
+
         if left == 0 {
             self.body = nil
             isRefilling = true

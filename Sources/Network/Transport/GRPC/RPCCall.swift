@@ -5,8 +5,8 @@ package import NIOCore
 /// A call on the server, from its headers to its trailers.
 ///
 /// Owner: the connection's event loop. Use all methods and properties only there. The call is `Sendable` so that a
-/// thread that works for it can hold it, and return the answer with `eventLoop.execute`. A call that has ended
-/// meanwhile ignores the answer. The object is reused only when nothing else refers to it, so a late answer cannot
+/// thread that works for it can hold it, and return the response with `eventLoop.execute`. A call that has ended
+/// meanwhile ignores the response. The object is reused only when nothing else refers to it, so a late response cannot
 /// reach another call.
 package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     /// The connection while the stream is open; nil when the call has ended.
@@ -23,12 +23,14 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
 
     // Request headers.
     let request = RequestHead()
+
     // Request messages.
     var handler: (any RPCStreamHandler)?
     /// True if the application has received a complete message.
     var messageComplete = false
     package internal(set) var isReceivingPaused = false
     var isDelivering = false
+    /// The bytes that arrived during a pause. Their flow-control window is returned by `resumeReceiving`.
     var unreturnedWindowBytes = 0
     /// The value of `ClientMemory.age` when the call began to hold bytes for its client.
     var holdsSince: UInt32 = 0
@@ -36,11 +38,12 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     package var keptBytes = 0 {
         didSet { server?.keptBytes += keptBytes - oldValue }
     }
-    // The state of the answer.
+
+    // The state of the response.
     var headersSubmitted = false
     /// True if a part of the response has been passed to the socket.
     var responseBegan = false
-    /// True if the outcome is decided. Later answers of the application are ignored.
+    /// True if the outcome is decided. Later responses of the application are ignored.
     var isFinished = false
     var status = RPCStatus.ok
     var bodyBytesLeft = 0
@@ -49,8 +52,11 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     /// The parts of the response after the bytes in `outbound`, and their length.
     var parts: [OutgoingPart] = []
     var partsBytes = 0
+    /// True if the handler must be told when the stream is writable again.
     var isFull = false
+    /// True while nghttp2 is asking for bytes, so that the stream need not be resumed.
     var isRefilling = false
+    /// True if the response may be long, and so shares the connection with other streams frame by frame.
     var takesTurns = false
     /// True if the call was counted as started. It must then be counted as handled, too.
     var isStarted = false
@@ -135,6 +141,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         inbound.clear(capacityKept: RawBuffer.idleCapacityMax)
         outbound.clear(capacityKept: RawBuffer.idleCapacityMax)
         request.clear()
+
         outboundClosed = false
         outboundDeferred = false
         remoteClosed = false
@@ -144,6 +151,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         unreturnedWindowBytes = 0
         holdsSince = 0
         if keptBytes != 0 { keptBytes = 0 }
+
         headersSubmitted = false
         responseBegan = false
         isFinished = false
@@ -151,6 +159,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         bodyBytesLeft = 0
         isFull = false
         takesTurns = false
+
         if isPlainHTTP { (isPlainHTTP, input) = (false, nil) }
         isReadOnly = false
         isStarted = false
@@ -163,6 +172,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     package override func expired(now: NIODeadline) {
         if let local { return local.cancel(with: RPCStatus(.deadlineExceeded, "context deadline exceeded")) }
         guard isLive, let server else { return }
+
         server.now = now
         let hasResponded = headersSubmitted
         if (hasResponded && bufferedBytes > 0) || bodyBytesLeft > 0 {
@@ -173,6 +183,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         } else {
             fail(RPCStatus(.deadlineExceeded, "context deadline exceeded"))
         }
+
         reportCancelled(hasResponded: hasResponded)
     }
 
@@ -189,8 +200,8 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         handler = nil
     }
 
-    /// Tells the application that the call is over, at most once. `hasResponded` says whether a response had been begun.
-    /// If so, a unary call needs no notification.
+    /// Tells the application that the call is over, at most once. `hasResponded` says whether a response had begun. If
+    /// so, a unary call needs no notification.
     func reportCancelled(hasResponded: Bool) {
         dropProducers()
         if let handler {
@@ -205,6 +216,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         let (body, source) = (body, source)
         self.body = nil
         self.source = nil
+
         if body != nil { keptBytes = 0 }
         body?.cancelled()
         source?.cancelled()
@@ -226,6 +238,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         responseBegan = true
         // A client may send pings to measure the connection while it receives data (gRPC proposal A8).
         server?.payloadSent()
+
         guard isFull, let server,
             bufferedBytes < min(session.limits.streamLowWaterBytes, server.loop.memory.streamRoomBytes / 4)
         else { return }

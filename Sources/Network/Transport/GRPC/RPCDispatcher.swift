@@ -13,7 +13,7 @@ package protocol RPCDispatcher: AnyObject {
     /// Returns whether the service (`package.Service`) has any methods. Used only for the message of an UNIMPLEMENTED.
     func hasService(_ service: String) -> Bool
 
-    /// Handles a unary call with its complete message, which is valid until this returns. Answer with `reply` or
+    /// Handles a unary call with its complete message, which is valid until this returns. Respond with `reply` or
     /// `fail`, now or later on the same loop.
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer)
 
@@ -57,7 +57,7 @@ extension RPCStreamHandler {
     package func shuttingDown() {}
 }
 
-/// A message of known length that is produced in pieces, as the peer's flow-control window allows. It is used on the
+/// A message of known length that is produced in slices, as the peer's flow-control window allows. It is used on the
 /// event loop only.
 package protocol SlicedBody: AnyObject {
     /// Appends at most `maxBytes` bytes to `buffer`. Returns whether there is more. If it returns true without

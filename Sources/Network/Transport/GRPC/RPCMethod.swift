@@ -50,6 +50,7 @@ package final class RPCMethodTable: Sendable {
                 path: Array(method.path.utf8),
                 method: RPCMethod(index: index, kind: method.kind, messageBytesMax: bytesMax))
         }
+
         var slotCount = 16
         while slotCount < methods.count * 4 { slotCount *= 2 }
         var slots = [UInt16](repeating: 0, count: slotCount)
@@ -59,6 +60,7 @@ package final class RPCMethodTable: Sendable {
             slots[slot] = UInt16(index + 1)
         }
         self.slots = slots
+
         services = Set(methods.compactMap { $0.path.split(separator: "/").first.map(String.init) })
     }
 
@@ -67,6 +69,7 @@ package final class RPCMethodTable: Sendable {
     /// Finds the method with exactly this path. O(1).
     package func find(_ path: UnsafeRawBufferPointer) -> RPCMethod? {
         guard path.count > 0 else { return nil }
+
         var slot = Self.hash(path) & (slots.count - 1)
         while slots[slot] != 0 {
             let entry = entries[Int(slots[slot]) - 1]

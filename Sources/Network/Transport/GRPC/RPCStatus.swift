@@ -28,6 +28,7 @@ enum PercentEncoding {
         let plain = text.utf8.allSatisfy { $0 >= 0x20 && $0 <= 0x7e && $0 != UInt8(ascii: "%") }
         // nghttp2 refuses a field value that begins or ends with a space.
         if plain, text.utf8.first != 0x20, text.utf8.last != 0x20 { return text }
+
         let digits = Array("0123456789ABCDEF".utf8)
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.utf8.count + 16)
@@ -47,6 +48,7 @@ enum PercentEncoding {
     static func decode(_ bytes: UnsafeRawBufferPointer) -> String {
         var decoded: [UInt8] = []
         decoded.reserveCapacity(bytes.count)
+
         var index = 0
         while index < bytes.count {
             if bytes[index] == UInt8(ascii: "%"), index + 2 < bytes.count,

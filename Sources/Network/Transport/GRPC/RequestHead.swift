@@ -49,6 +49,7 @@ final class RequestHead {
         clientVersion = .unknown
         hasTimeout = false
         timeout = nil
+
         if !methodName.isEmpty { methodName = [] }
         if !path.isEmpty { path = [] }
         if !contentType.isEmpty { contentType = [] }
@@ -147,6 +148,7 @@ final class RequestHead {
             isOverLimit = true
             return
         }
+
         if name.first != UInt8(ascii: ":") { hasPlainFields = true }
         switch name.count {
         case 2 where name.equals("te"): break

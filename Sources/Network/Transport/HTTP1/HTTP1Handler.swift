@@ -3,8 +3,8 @@ import NIOCore
 import NIOHTTP1
 import NIOWebSocket
 
-/// An HTTP/1.1 connection. It collects requests, has them answered one at a time in order, and keeps the connection
-/// alive. NIOHTTP1 parses the requests. Owner: the connection's event loop.
+/// An HTTP/1.1 connection. It collects requests, serves them one at a time in order, and keeps the connection alive.
+/// NIOHTTP1 parses the requests. Owner: the connection's event loop.
 ///
 /// A request is parsed only when the socket has taken the whole previous response. Until then, nothing more is read
 /// from the socket. So a client that sends requests without reading the responses makes the server hold only one
@@ -20,7 +20,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         /// A part of the request's head has arrived.
         case head
         case body(HTTPRequestHead, ByteBuffer)
-        /// The request is being answered while its body arrives.
+        /// The request is being served while its body arrives.
         case streaming(HTTPInput)
         /// The connection is about to be closed. All further input is ignored.
         case ended
@@ -43,7 +43,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private var phaseSince: NIODeadline
     private var hasHadRequest = false
     private var queue: Deque<Waiting> = []
-    /// The request that is being answered. `sequence` is its number; answers with another number are too late and are
+    /// The request that is being served. `sequence` is its number; responses with another number are too late and are
     /// ignored.
     private var serving: HTTPRequestHead?
     private var sequence = 0
@@ -52,9 +52,9 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private var isReadHeld = false
     private var stalledSince: NIODeadline?
     private(set) var bufferedBytes = 0
-    /// Produces the answer to the request being answered; nil for answers that come at once.
+    /// The producer of the current response; nil for a response that is sent at once.
     private var producer: (any HTTPResponseProducer)?
-    /// The body of the request being answered, if the responder reads it as it arrives.
+    /// The body of the current request, if the responder reads it as it arrives.
     private var input: HTTPInput?
     /// True if the producer has been told to wait.
     private var isFull = false
@@ -130,6 +130,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     /// Parses the bytes that were read, until a response is pending.
     private func parse() {
         guard !isParsing, context != nil else { return }
+
         isParsing = true
         while !isBusy || isStreaming,
             let part = unparsed.readSlice(length: min(unparsed.readableBytes, Self.parsedBytes)), part.readableBytes > 0
@@ -138,8 +139,10 @@ final class HTTP1Handler: ChannelDuplexHandler {
             transport.parse(part)
         }
         isParsing = false
+
         if case .ended = phase { unparsed = ByteBuffer() }
         reportHeld()
+
         guard !isBusy else { return }
         if inputClosed { return endInput() }
         if isReadHeld {
@@ -156,10 +159,13 @@ final class HTTP1Handler: ChannelDuplexHandler {
                 if !bytes.withUnsafeReadableBytes(input.append) { refuse(.payloadTooLarge) }
                 return
             }
+
             guard case .body(let head, var body) = phase else { return }
             guard body.readableBytes + bytes.readableBytes <= limits.httpBodyBytesMax else {
                 return refuse(.payloadTooLarge)
             }
+
+            // The phase gives up its reference first, so that the append does not copy the body.
             phase = .idle
             body.writeBuffer(&bytes)
             phase = .body(head, body)
@@ -168,6 +174,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
                 enter(.idle)
                 return input.end()
             }
+
             guard case .body(let head, let body) = phase else { return }
             enter(.idle)
             queue.append(Waiting(head: head, body: body))
@@ -178,15 +185,18 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private func begin(_ head: HTTPRequestHead) {
         if case .ended = phase { return }
         hasHadRequest = true
+
         // RFC 9112, 3.2: a request has exactly one `host`.
         if head.version == .http1_1, head.headers["host"].count != 1 { return refuse(.badRequest) }
         if let length = head.headers.first(name: "content-length").flatMap(Int.init), length > limits.httpBodyBytesMax {
             return refuse(.payloadTooLarge)
         }
+
         if head.headers.first(name: "expect")?.lowercased() == "100-continue", serving == nil, queue.isEmpty {
             let part = HTTPServerResponsePart.head(HTTPResponseHead(version: head.version, status: .continue))
             context?.writeAndFlush(wrapOutboundOut(part), promise: nil)
         }
+
         guard !isBusy, head.headers.contains(name: "transfer-encoding"),
             responder?.readsAsItArrives(request(head, ByteBuffer())) == true
         else { return enter(.body(head, ByteBuffer())) }
@@ -203,11 +213,11 @@ final class HTTP1Handler: ChannelDuplexHandler {
         }
     }
 
-    /// Called when the client has closed its side. Its earlier requests are still answered.
+    /// Called when the client has closed its side. Its earlier requests still get their responses.
     func inputEnded() {
         inputClosed = true
         if !isBusy { endInput() }
-        // As in Go, a half-close cancels a long-running answer. A client that still waited would keep its side open.
+        // As in Go, a half-close cancels a long-running response. A client that still waited would keep its side open.
         cancelProducer()
     }
 
@@ -225,6 +235,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         queue.removeAll()
         if wasStreaming { return cancelProducer() }
         guard !isBusy else { return }
+
         var headers = HTTPHeaders([("content-length", "0"), ("connection", "close")])
         headers.add(name: "content-type", value: "text/plain; charset=utf-8")
         write(.head(HTTPResponseHead(version: .http1_1, status: status, headers: headers)))
@@ -253,6 +264,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         self.input = input
         transport.loop.counters.httpRequests += 1
         transport.timersChanged()
+
         let request = request(head, body)
         let reply = HTTPReply(eventLoop: eventLoop, target: .http1(self, sequence: sequence))
         reply.input = input
@@ -263,9 +275,9 @@ final class HTTP1Handler: ChannelDuplexHandler {
         }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// The producer pauses when `highWaterBytes` of its answer are buffered, and resumes below `lowWaterBytes`.
+    /// The producer pauses when `highWaterBytes` of its response are buffered, and resumes below `lowWaterBytes`.
     static let highWaterBytes = 128 << 10
     static let lowWaterBytes = 32 << 10
 
@@ -302,6 +314,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     /// Sends a part of the response to request `number`.
     func respond(_ part: HTTPReply.Part, sequence number: Int) {
         guard let head = serving, number == sequence, context != nil else { return }
+
         switch part {
         case .whole(let response):
             writeHead(response, to: head, length: response.body.readableBytes)
@@ -315,6 +328,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         case .end:
             end(head)
         }
+
         context?.flush()
         noteStall()
         reportHeld()
@@ -332,6 +346,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         } else {
             headers.remove(name: "content-length")
         }
+
         let isOld = head.version.major == 1 && head.version.minor == 0
         if !keepsAlive(head) || (length == nil && isOld) {
             headers.replaceOrAdd(name: "connection", value: "close")
@@ -346,6 +361,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         guard bytes.readableBytes > 0, head.method != .HEAD, let context else { return }
         let count = bytes.readableBytes
         bufferedBytes += count
+
         let written = context.eventLoop.makePromise(of: Void.self)
         let me = NIOLoopBound(self, eventLoop: eventLoop)
         written.futureResult.whenComplete { _ in
@@ -361,6 +377,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         producer = nil
         input = nil
         isFull = false
+
         guard keep else {
             write(.end(nil))
             context.flush()
@@ -368,6 +385,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
             queue.removeAll()
             return transport.closeAfterFlush()
         }
+
         let sent = context.eventLoop.makePromise(of: Void.self)
         let me = NIOLoopBound(self, eventLoop: eventLoop)
         sendingSince = eventLoop.now
@@ -381,9 +399,11 @@ final class HTTP1Handler: ChannelDuplexHandler {
         sendingSince = nil
         guard context != nil else { return }
         if case .ended = phase { return transport.closeAfterFlush() }
+
         phaseSince = eventLoop.now
         transport.timersChanged()
         if isShuttingDown, queue.isEmpty, case .idle = phase { return transport.closeNow() }
+
         // The parser is running and continues by itself.
         if isParsing, queue.isEmpty { return }
         // Deferred, because a responder that answers at once would otherwise recurse for each pipelined request.
@@ -397,8 +417,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     private func write(_ part: HTTPServerResponsePart) { context?.write(wrapOutboundOut(part), promise: nil) }
 
-    /// Turns the connection into a WebSocket. `action` gets nil if the request that is being answered is no valid
-    /// handshake.
+    /// Turns the connection into a WebSocket. `action` gets nil if the current request is not a valid handshake.
     func upgrade(subprotocol: String?, then action: @escaping (WebSocketConnection?) -> Void) {
         guard let head = serving, let context else { return action(nil) }
         let upgrader = NIOWebSocketServerUpgrader(
@@ -406,6 +425,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
             upgradePipelineHandler: { channel, _ in channel.eventLoop.makeSucceededVoidFuture() })
         let response = upgrader.buildUpgradeResponse(
             channel: context.channel, upgradeRequest: head, initialResponseHeaders: HTTPHeaders())
+
         response.assumeIsolated().whenComplete { [self] result in
             guard case .success(var headers) = result else { return action(nil) }
             if let subprotocol { headers.add(name: "Sec-WebSocket-Protocol", value: subprotocol) }
@@ -419,7 +439,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         }
     }
 
-    // MARK: Pace and time
+    // MARK: Backpressure and timeouts
 
     func read(context: ChannelHandlerContext) {
         if unparsed.readableBytes > 0 || !queue.isEmpty { isReadHeld = true } else { context.read() }
@@ -457,13 +477,13 @@ final class HTTP1Handler: ChannelDuplexHandler {
         }
     }
 
-    /// Closes the connection if it is idle. Otherwise the current request is answered with `connection: close`.
+    /// Closes the connection if it is idle. Otherwise the current response gets `connection: close`.
     func beginShutdown() {
         isShuttingDown = true
         producer?.shuttingDown()
         if !isBusy, case .idle = phase { transport.closeNow() }
     }
 
-    /// Asks a long-running answer to finish. The connection stays open.
+    /// Asks a long-running response to finish. The connection stays open.
     func endResponse() { producer?.shuttingDown() }
 }

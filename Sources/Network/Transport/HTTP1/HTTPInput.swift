@@ -8,7 +8,7 @@ package final class HTTPInput {
     private let onCount: (Int) -> Void
     /// True if no more bytes will arrive.
     package private(set) var isEnded = false
-    /// True if bytes were lost, because too many were unread. The responder should answer with an error at once.
+    /// True if bytes were lost, because too many were unread. The responder should send an error at once.
     package private(set) var hasOverflowed = false
     /// Called when bytes have arrived or were lost, and at the end.
     package var onArrival: (() -> Void)?

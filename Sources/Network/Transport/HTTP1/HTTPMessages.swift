@@ -81,14 +81,14 @@ package struct HTTPResponse: Sendable {
     }
 }
 
-/// Answers plain HTTP requests. There is one instance for each event loop and listener. It is called on that loop and
-/// must not block.
+/// Responds to plain HTTP requests. There is one instance for each event loop and listener. It is called on that loop
+/// and must not block.
 package protocol HTTPResponder: AnyObject {
-    /// Handles a request. The implementation must answer once through `reply`, now or later on the same event loop.
+    /// Handles a request. The implementation must respond once through `reply`, now or later on the same event loop.
     func respond(to request: HTTPRequest, reply: HTTPReply)
 
-    /// Asked for a request whose body has no announced length. If true, `respond` is called before the body arrives,
-    /// and reads it from `HTTPReply.input`.
+    /// Called for a request whose body has no announced length. If this returns true, `respond` is called before the
+    /// body arrives, and reads it from `HTTPReply.input`.
     func readsAsItArrives(_ request: HTTPRequest) -> Bool
 }
 
@@ -96,12 +96,12 @@ extension HTTPResponder {
     package func readsAsItArrives(_ request: HTTPRequest) -> Bool { false }
 }
 
-/// Produces a long-running answer, and receives events about the client's connection. Called on the connection's event
-/// loop.
+/// Produces a long-running response, and receives events about the client's connection. It is called on the
+/// connection's event loop.
 package protocol HTTPResponseProducer: AnyObject {
     /// Called when `HTTPReply.isWritable` becomes true again.
     func writable()
-    /// Called when the client no longer waits for the answer. The producer may still end the answer.
+    /// Called when the client no longer waits for the response. The producer may still end the response.
     func cancelled()
     /// Called when the server shuts down. The producer should finish soon.
     func shuttingDown()
@@ -160,7 +160,7 @@ package final class HTTPReply: @unchecked Sendable {
 
     var isHTTP2: Bool { if case .http2 = target { true } else { false } }
 
-    /// Answers a request that `asksForWebSocket`. The client's messages then arrive in `input`, with a newline after
+    /// Accepts a request that `asksForWebSocket`. The client's messages then arrive in `input`, with a newline after
     /// each. Each line of the response's body becomes a message; its status and headers are not sent.
     ///
     /// - Parameters:
@@ -170,6 +170,7 @@ package final class HTTPReply: @unchecked Sendable {
         let refusal = HTTPResponse(
             status: 400, headers: [("sec-websocket-version", "13")],
             body: ByteBuffer(string: "a WebSocket needs HTTP/1.1, a Sec-WebSocket-Key and version 13\n"))
+
         guard case .http1(let handler, _) = target else { return send(refusal) }
         handler.upgrade(subprotocol: subprotocol) { [self] socket in
             guard let socket else { return send(refusal) }
@@ -198,7 +199,7 @@ package final class HTTPReply: @unchecked Sendable {
         return response
     }
 
-    /// Registers `producer` for events about the client's connection, until the answer ends.
+    /// Registers `producer` for events about the client's connection, until the response ends.
     package func follow(with producer: any HTTPResponseProducer) {
         switch target {
         case .http1(let handler, let sequence): handler.follow(with: producer, sequence: sequence)

@@ -66,14 +66,16 @@ final class WebSocketConnection: ChannelInboundHandler {
         let frame = unwrapInboundIn(data)
         let headerBytes = frame.length <= 125 ? 6 : frame.length <= UInt16.max ? 8 : 14
         undecodedBytes = max(0, undecodedBytes - headerBytes - frame.length)
+
         guard isLive else { return }
         guard frame.maskKey != nil, frame.reservedBits.isEmpty else { return close(.protocolError) }
+
         var payload = frame.unmaskedData
         switch frame.opcode {
         case .text, .binary, .continuation:
             if frame.fin { payload.writeInteger(Self.newline) }
             if !payload.withUnsafeReadableBytes(input.append) { close(.messageTooLarge) }
-        // A client that does not read gets no more answers to its pings.
+        // A client that does not read gets no more pongs.
         case .ping: if bufferedBytes < HTTP1Handler.highWaterBytes { send(.pong, payload) }
         case .pong: break
         case .connectionClose: close(.normalClosure)
@@ -121,6 +123,7 @@ final class WebSocketConnection: ChannelInboundHandler {
 
     private func send(text: ByteBuffer) {
         guard isLive, text.readableBytes > 0 else { return }
+
         var text = text
         let (opcode, isLast): (WebSocketOpcode, Bool) = (
             isWithinMessage ? .continuation : .text, text.readableBytesView.last == Self.newline
@@ -132,9 +135,11 @@ final class WebSocketConnection: ChannelInboundHandler {
 
     private func send(_ opcode: WebSocketOpcode, _ payload: ByteBuffer, isLast: Bool = true) {
         guard let context else { return }
+
         // An empty frame takes memory, too.
         let count = payload.readableBytes + 64
         bufferedBytes += count
+
         let written = context.eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { [self] _ in taken(count) }
         let frame = WebSocketFrame(fin: isLast, opcode: opcode, data: payload)
@@ -146,6 +151,7 @@ final class WebSocketConnection: ChannelInboundHandler {
         bufferedBytes -= count
         guard isLive else { return }
         reportHeld()
+
         guard isFull, bufferedBytes < HTTP1Handler.lowWaterBytes else { return }
         isFull = false
         producer?.writable()
@@ -154,9 +160,11 @@ final class WebSocketConnection: ChannelInboundHandler {
     private func close(_ code: WebSocketErrorCode) {
         guard isLive else { return }
         isClosing = true
+
         var payload = ByteBuffer()
         payload.write(webSocketErrorCode: code)
         send(.connectionClose, payload)
+
         producer.take()?.cancelled()
         transport.closeAfterFlush()
     }

@@ -22,6 +22,7 @@ struct TokenBucket {
             tokens = min(burst, tokens + elapsed * perSecond)
             refilledAt = now
         }
+
         guard tokens >= 1_000_000_000 else { return false }
         tokens -= 1_000_000_000
         return true
@@ -63,7 +64,7 @@ struct KeepaliveTimer {
         case wait(until: NIODeadline)
         /// Send a PING, and check again at `until`.
         case ping(until: NIODeadline)
-        /// The peer has not answered: close the connection.
+        /// The peer has not responded: close the connection.
         case close
     }
 
@@ -88,6 +89,7 @@ struct KeepaliveTimer {
         if let pingedAt {
             return now >= pingedAt + timeout ? .close : .wait(until: pingedAt + timeout)
         }
+
         guard now >= lastRead + interval else { return .wait(until: lastRead + interval) }
         pingedAt = now
         return .ping(until: now + timeout)

@@ -44,8 +44,10 @@ final class DeadlineWheel {
     /// Sets the deadline of `entry`. Replaces an earlier deadline.
     func schedule(_ entry: DeadlineEntry, due: NIODeadline) {
         if entry.slot >= 0 { cancel(entry) }
+
         let tick = max(Self.tick(atOrAfter: due), cursor + 1)
         let slot = Int(tick % UInt64(Self.slotCount))
+
         let reference = Unmanaged.passUnretained(entry)
         entry.due = due
         entry.slot = slot
@@ -53,6 +55,7 @@ final class DeadlineWheel {
         entry.previousEntry = nil
         slots[slot]?._withUnsafeGuaranteedRef { $0.previousEntry = reference }
         slots[slot] = reference
+
         earliest[slot] = min(earliest[slot], tick)
         if tick < timerTick { startTimer(at: tick) }
     }
@@ -61,6 +64,7 @@ final class DeadlineWheel {
     func cancel(_ entry: DeadlineEntry) {
         let slot = entry.slot
         guard slot >= 0 else { return }
+
         if let previous = entry.previousEntry {
             previous._withUnsafeGuaranteedRef { $0.nextEntry = entry.nextEntry }
         } else {
@@ -68,6 +72,7 @@ final class DeadlineWheel {
             if entry.nextEntry == nil { earliest[slot] = .max }
         }
         entry.nextEntry?._withUnsafeGuaranteedRef { $0.previousEntry = entry.previousEntry }
+
         entry.nextEntry = nil
         entry.previousEntry = nil
         entry.slot = -1
@@ -98,6 +103,8 @@ final class DeadlineWheel {
     private func timerFired() {
         timer = nil
         timerTick = UInt64.max
+
+        // The slots of all ticks since the last run are checked, but each slot only once.
         let now = loop.now
         let nowTick = now.uptimeNanoseconds / Self.tickNanoseconds
         let span = min(nowTick - min(cursor, nowTick), UInt64(Self.slotCount))
@@ -106,6 +113,7 @@ final class DeadlineWheel {
         if span > 0 {
             for tick in first...nowTick { visit(slot: Int(tick % UInt64(Self.slotCount)), now: now) }
         }
+
         // An entry that was added meanwhile may have set the timer, and older entries may be due before it.
         if let next = earliest.min(), next < timerTick { startTimer(at: next) }
     }
@@ -114,6 +122,7 @@ final class DeadlineWheel {
     /// entries.
     private func visit(slot: Int, now: NIODeadline) {
         guard earliest[slot] <= cursor else { return }
+
         earliest[slot] = .max
         var due: [DeadlineEntry] = []
         var position = slots[slot]
@@ -126,6 +135,7 @@ final class DeadlineWheel {
                 earliest[slot] = min(earliest[slot], Self.tick(atOrAfter: entry.due))
             }
         }
+
         for entry in due { cancel(entry) }
         for entry in due { entry.expired(now: now) }
     }

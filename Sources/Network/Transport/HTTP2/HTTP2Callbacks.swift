@@ -5,7 +5,7 @@ import NIOCore
 /// The callbacks of nghttp2. They find the `HTTP2Session` through `user_data` and call its methods, without reference
 /// counting. This is safe, because nghttp2 runs only within methods of the session, which keep it alive.
 struct HTTP2Callbacks: @unchecked Sendable {
-    // Written only in `init`. nghttp2 copies the table into each session.
+    // The table is written only in `init`. nghttp2 copies it into each session.
     let pointer: OpaquePointer
 
     static let shared = HTTP2Callbacks()
@@ -14,6 +14,7 @@ struct HTTP2Callbacks: @unchecked Sendable {
         var table: OpaquePointer?
         invariant(nghttp2_session_callbacks_new(&table) == 0 && table != nil, "nghttp2: out of memory")
         pointer = table!
+
         setHeaderCallbacks()
         setFrameCallbacks()
         nghttp2_session_callbacks_set_send_data_callback(pointer, sendData)
@@ -27,6 +28,7 @@ struct HTTP2Callbacks: @unchecked Sendable {
             }
             return accepted ? 0 : NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue
         }
+
         nghttp2_session_callbacks_set_on_header_callback(pointer) {
             _, frame, name, nameCount, value, valueCount, _, user in
             let streamID = frameHeader(frame).stream_id
@@ -47,10 +49,12 @@ struct HTTP2Callbacks: @unchecked Sendable {
             }
             return 0
         }
+
         nghttp2_session_callbacks_set_on_frame_recv_callback(pointer) { _, frame, user in
             withSession(user) { frameReceived($0, frame!) }
             return 0
         }
+
         nghttp2_session_callbacks_set_on_invalid_frame_recv_callback(pointer) { _, frame, _, user in
             withSession(user) { session in
                 // gRPC for Go closes a connection with a GOAWAY that names the client's own last stream. nghttp2 takes
@@ -62,10 +66,12 @@ struct HTTP2Callbacks: @unchecked Sendable {
             }
             return 0
         }
+
         nghttp2_session_callbacks_set_on_frame_send_callback(pointer) { _, frame, user in
             withSession(user) { session in
                 let header = frameHeader(frame)
                 if header.type == UInt8(NGHTTP2_GOAWAY.rawValue) { return goAwaySent(session, frame!.pointee.goaway) }
+
                 guard session.watchesEnds, header.type <= UInt8(NGHTTP2_HEADERS.rawValue),
                     header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
                 else { return }
@@ -73,6 +79,7 @@ struct HTTP2Callbacks: @unchecked Sendable {
             }
             return 0
         }
+
         nghttp2_session_callbacks_set_on_stream_close_callback(pointer) { _, streamID, code, user in
             withSession(user) { $0.streamClosed(streamID: streamID, code: HTTP2ErrorCode(rawValue: code)) }
             return 0
@@ -100,11 +107,13 @@ private func headersCategory(_ frame: UnsafePointer<nghttp2_frame>?) -> nghttp2_
     return header.assumingMemoryBound(to: nghttp2_headers.self).pointee.cat
 }
 
+/// Reports a GOAWAY with an error that nghttp2 has sent on its own initiative.
 private func goAwaySent(_ session: HTTP2Session, _ frame: nghttp2_goaway) {
     guard frame.error_code != HTTP2ErrorCode.noError.rawValue, !session.isTerminated, session.failure == nil else {
         return
     }
     if session.hasHeardGoodbye { return }
+
     let debug = UnsafeRawBufferPointer(start: frame.opaque_data, count: frame.opaque_data_len)
     let detail = debug.isEmpty ? "" : ": " + String(decoding: debug, as: UTF8.self)
     session.libraryGaveUp(reason: String(cString: nghttp2_http2_strerror(frame.error_code)) + detail)
@@ -152,6 +161,7 @@ let readData: nghttp2_data_source_read_callback = { _, _, _, length, flags, sour
                 stream.outboundDeferred = true
                 return Int(NGHTTP2_ERR_DEFERRED.rawValue)
             }
+
             var raised = NGHTTP2_DATA_FLAG_NO_COPY.rawValue
             if available <= length, stream.outboundClosed {
                 raised |= NGHTTP2_DATA_FLAG_EOF.rawValue

@@ -2,10 +2,9 @@ package import NIOCore
 
 /// The limits for one connection, and what happens when they are exceeded. Servers and clients use the same type.
 package struct HTTP2Limits: Sendable {
-    /// The maximum number of open streams, which is announced in SETTINGS. nghttp2 refuses more with REFUSED_STREAM.
-    /// By default there is no limit and no announcement, as in etcd, because one API server has thousands of watches on
-    /// a connection.
-    /// `ServerConfiguration.clientBytesMax` limits their memory.
+    /// The maximum number of open streams, which is announced in SETTINGS. nghttp2 refuses more with REFUSED_STREAM. By
+    /// default there is no limit and no announcement, as in etcd, because one API server has thousands of watches on a
+    /// connection. `ServerConfiguration.clientBytesMax` limits their memory.
     package var concurrentStreamsMax = UInt32.max
     /// The maximum size of a request's header list, with 32 bytes added for each field (RFC 9113, 6.5.2). A larger
     /// request gets status 431.
@@ -81,7 +80,7 @@ package struct KeepaliveConfiguration: Sendable {
     package var pingStrikesMax = 4
     /// The time without received bytes after which a ping is sent.
     package var interval: TimeAmount = .hours(2)
-    /// The time to wait for an answer to a ping before the connection is closed.
+    /// The time to wait for a response to a ping before the connection is closed.
     package var timeout: TimeAmount = .seconds(20)
     /// A server that receives bytes and has sent none for this long sends a ping; nil for never. On a slow link the
     /// client's own pings wait behind its large messages, so only the server can tell it that its bytes arrive.

@@ -35,7 +35,8 @@ package class HTTP2Session {
     final private var freeWanted = false
 
     private typealias LimitSetter = @convention(c) (OpaquePointer?, UInt64, UInt64) -> Void
-    /// Exists since nghttp2 1.67. It is looked up at run time, because one binary runs with older and newer libraries.
+    /// This function exists since nghttp2 1.67. It is looked up at run time, because one binary runs with older and
+    /// newer libraries.
     private static let setGlitchLimit = dlsym(nil, "nghttp2_option_set_glitch_rate_limit").map {
         unsafeBitCast($0, to: LimitSetter.self)
     }
@@ -45,29 +46,34 @@ package class HTTP2Session {
         self.limits = limits
         self.now = now
         self.output = output
+
         var created: OpaquePointer?
         let me = Unmanaged.passUnretained(self).toOpaque()
         var options: OpaquePointer?
         invariant(nghttp2_option_new(&options) == 0, "nghttp2: out of memory")
         defer { nghttp2_option_del(options) }
+
         nghttp2_option_set_no_auto_window_update(options, 1)
         // The server checks requests itself. See `RequestHead.isMalformed`.
         if isServer { nghttp2_option_set_no_http_messaging(options, 1) }
         // The server delays some acknowledgements. See `WindowProbes`.
         if isServer { nghttp2_option_set_no_auto_ping_ack(options, 1) }
+
         nghttp2_option_set_max_outbound_ack(options, limits.outboundAcknowledgementsMax)
         nghttp2_option_set_max_continuations(options, limits.continuationsMax)
-        // `HTTP2Limits.resetsBurst` limits resets instead, so that the answer can be ENHANCE_YOUR_CALM.
+        // `HTTP2Limits.resetsBurst` limits resets instead, so that the error can be ENHANCE_YOUR_CALM.
         nghttp2_option_set_stream_reset_rate_limit(options, UInt64(Int64.max), 1)
         // The DATA that is on its way when a stream is reset counts as glitches, so a few refused requests or cancelled
-        // answers would end an ordinary connection.
+        // responses would close an ordinary connection.
         Self.setGlitchLimit?(options, UInt64(Int64.max), 1)
+
         let status =
             isServer
             ? nghttp2_session_server_new2(&created, HTTP2Callbacks.shared.pointer, me, options)
             : nghttp2_session_client_new2(&created, HTTP2Callbacks.shared.pointer, me, options)
         invariant(status == 0 && created != nil, "nghttp2: cannot create a session")
         handle = created
+
         submitSettings(isServer: isServer)
     }
 
@@ -88,9 +94,11 @@ package class HTTP2Session {
     final func receive(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let session, failure == nil, !isTerminated else { return false }
         guard let start = bytes.bindMemory(to: UInt8.self).baseAddress else { return true }
+
         depth += 1
         let taken = nghttp2_session_mem_recv(session, start, bytes.count)
         depth -= 1
+
         receiveFinished()
         freeIfWanted()
         if taken < 0 { fail(HTTP2Failure(code: Int(taken))) }
@@ -103,12 +111,14 @@ package class HTTP2Session {
         drainBytesMax = bytesMax
         while output.bytes.readableBytes < bytesMax {
             guard let session else { return false }
+
             isOutputFull = false
             var frame: UnsafePointer<UInt8>?
             depth += 1
             let count = nghttp2_session_mem_send(session, &frame)
             depth -= 1
             freeIfWanted()
+
             if count < 0 {
                 fail(HTTP2Failure(code: Int(count)))
                 return false
@@ -164,6 +174,7 @@ package class HTTP2Session {
             // Without the priorities of RFC 7540, a client cannot make one stream wait for another.
             nghttp2_settings_entry(settings_id: Int32(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES.rawValue), value: 1),
         ]
+
         if !isServer {
             settings.append(
                 nghttp2_settings_entry(
@@ -175,6 +186,7 @@ package class HTTP2Session {
                     settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue),
                     value: limits.concurrentStreamsMax))
         }
+
         nghttp2_submit_settings(handle, UInt8(NGHTTP2_FLAG_NONE.rawValue), &settings, settings.count)
         nghttp2_session_set_local_window_size(
             handle, UInt8(NGHTTP2_FLAG_NONE.rawValue), 0, limits.connectionWindowBytes)
@@ -196,6 +208,7 @@ package class HTTP2Session {
             streams.swapAt(position, last)
             streams[position].position = position
         }
+
         let stream = streams.removeLast()
         stream.position = -1
         inboundBufferedBytes -= stream.inbound.count
@@ -273,7 +286,7 @@ package class HTTP2Session {
 
     // MARK: Events, which subclasses override
 
-    /// Called when a header block begins. `category` says whether the block opens a stream, answers it, or ends it.
+    /// Called when a header block begins. `category` says whether the block is a request, a response, or trailers.
     /// Returns false to reset the stream.
     func headersBegan(streamID: Int32, category: nghttp2_headers_category) -> Bool { true }
     func header(streamID: Int32, name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {}
@@ -285,7 +298,7 @@ package class HTTP2Session {
     func resetReceived(streamID: Int32) {}
     func pingReceived(acknowledgement: Bool, payload: UInt64) {}
     func goAwayReceived(lastStreamID: Int32, code: HTTP2ErrorCode, debug: UnsafeRawBufferPointer) {}
-    /// Called for a frame that needs no answer: SETTINGS, PRIORITY or an unknown type.
+    /// Called for a frame that the subclass need not respond to: SETTINGS, PRIORITY or an unknown type.
     func controlFrameReceived(isSettings: Bool) {}
     /// Called when a frame with END_STREAM has been sent, but only while `watchesEnds` is set.
     func endSent(streamID: Int32) {}

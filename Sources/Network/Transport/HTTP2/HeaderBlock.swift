@@ -2,7 +2,7 @@ import CMartletNghttp2
 
 /// A constant list of header fields. nghttp2 reads the bytes in place (`NO_COPY`), so they are never freed.
 struct StaticHeaderBlock: @unchecked Sendable {
-    // Written only in `init`. The memory is never freed or changed, so any thread may read it.
+    // The memory is written only in `init` and never freed, so any thread may read it.
     let fields: UnsafeMutablePointer<nghttp2_nv>
     let count: Int
 
@@ -41,7 +41,9 @@ func withHeaderFields<R>(
         bytes.append(contentsOf: field.name.utf8)
         bytes.append(contentsOf: field.value.utf8)
     }
+    // An empty array may have no address.
     if bytes.isEmpty { bytes.append(0) }
+
     return bytes.withUnsafeMutableBufferPointer { storage in
         withUnsafeTemporaryAllocation(of: nghttp2_nv.self, capacity: max(1, list.count)) { fields in
             var position = storage.baseAddress!

@@ -66,6 +66,7 @@ final class RawBuffer {
     func truncate(to count: Int) -> Int {
         let forgotten = self.count - count
         guard forgotten > 0, let base else { return 0 }
+
         let fresh = UnsafeMutableRawPointer.allocate(byteCount: count, alignment: 16)
         fresh.copyMemory(from: base + start, byteCount: count)
         replace(fresh, capacity: count)
@@ -85,6 +86,7 @@ final class RawBuffer {
             if let base { fresh.copyMemory(from: base + start, byteCount: used) }
             replace(fresh, capacity: grown)
         }
+
         start = 0
         end = used
     }

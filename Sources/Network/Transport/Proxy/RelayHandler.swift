@@ -14,9 +14,11 @@ final class RelayHandler: ChannelDuplexHandler {
     /// Joins two channels that each have a `RelayHandler`. Throws if either is closed.
     static func join(_ one: any Channel, _ other: any Channel) throws {
         guard one.isActive, other.isActive else { throw ChannelError.alreadyClosed }
+
         let first = try one.pipeline.syncOperations.handler(type: RelayHandler.self)
         let second = try other.pipeline.syncOperations.handler(type: RelayHandler.self)
         (first.partner, second.partner) = (other, one)
+
         for (handler, channel) in [(first, one), (second, other)] {
             handler.partner?.writeAndFlush(handler.early, promise: nil)
             handler.early = ByteBuffer()

@@ -26,8 +26,11 @@ package struct ServerChoice: Sendable {
         let left = servers.indices.filter { !tried.contains($0) }
         let active = left.filter { (servers[$0].avoidedUntil ?? now) <= now }
         let usable = active.isEmpty ? left : active
+
         let priority = usable.map { servers[$0].priority }.min()
         let best = usable.filter { servers[$0].priority == priority }
+
+        // This is smooth weighted round-robin: the server with the most credit is chosen, and pays for all shares.
         for position in best { servers[position].credit += servers[position].share }
         guard let chosen = best.max(by: { servers[$0].credit < servers[$1].credit }) else { return nil }
         for position in best { servers[chosen].credit -= servers[position].share }

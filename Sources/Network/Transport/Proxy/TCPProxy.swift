@@ -40,6 +40,7 @@ package final class TCPProxy: Sendable {
                     Task { await self.serve(channel) }
                 }
             }
+
         let target = try await GRPCServer.BindTarget(url.address)
         do { return try await GRPCServer.bind(bootstrap, to: target) } catch {
             throw ListenError(description: "listen \(target.description(for: url)): \(GRPCServer.reason(error))")

@@ -104,10 +104,13 @@ struct MemoryHolder {
     /// average size, because ending them frees little. Also spares holders whose `since` is later than `youngest`.
     static func choose(from holders: [MemoryHolder], bytes: Int, youngest: UInt32) -> [MemoryHolder] {
         guard !holders.isEmpty, bytes > 0 else { return [] }
+
         let fair = holders.reduce(0) { $0 + $1.bytes } / holders.count / 2
         var freed = 0
         var chosen: [MemoryHolder] = []
         let candidates = holders.filter { $0.bytes >= fair && $0.since <= youngest }
+
+        // Among holders of the same age, the largest comes first.
         for holder in candidates.sorted(by: { ($0.since, $1.bytes) < ($1.since, $0.bytes) }) {
             if freed >= bytes { break }
             freed += holder.bytes

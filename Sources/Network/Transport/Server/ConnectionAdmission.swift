@@ -101,9 +101,11 @@ final class AcceptPause: ChannelInboundHandler {
         guard let error = error as? IOError, [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(error.errnoCode) else {
             return context.fireErrorCaught(error)
         }
+
         reporter.note(.cannotAccept(errno: error.errnoCode))
         guard !isPaused else { return }
         isPaused = true
+
         let channel = context.channel
         channel.setOption(.autoRead, value: false).whenFailure { _ in }
         let me = NIOLoopBound(self, eventLoop: context.eventLoop)

@@ -52,12 +52,13 @@ extension GRPCServer {
     ) async throws(ListenError) -> [SocketAddress] {
         var targets: [BindTarget] = []
         for url in urls {
-            // Repeats the flags' check as a safeguard: a URL with TLS must never be served in plaintext.
+            // The flags were already checked, but a URL with TLS must never be served in plaintext.
             if url.isSecure, security == nil {
                 throw ListenError(description: "listen \(url): there is no certificate for it")
             }
             targets.append(try await BindTarget(url.address))
         }
+
         var bound: [BindTarget: SocketAddress] = [:]
         for (url, target) in zip(urls, targets) where bound[target] == nil {
             let uses = zip(urls, targets).filter { $0.1 == target }.map(\.0.isSecure)
@@ -65,6 +66,7 @@ extension GRPCServer {
                 address: url.address, name: name, security: uses.contains(true) ? security : nil,
                 isGRPCEnabled: isGRPCEnabled, acceptsLater: acceptsLater)
             listener.acceptsPlaintext = uses.contains(false)
+
             do { bound[target] = try await bind(listener, to: target) } catch {
                 throw ListenError(description: "listen \(target.description(for: url)): \(Self.reason(error))")
             }
@@ -88,6 +90,7 @@ extension GRPCServer {
         }
     }
 
+    /// Formats an error of `bind` as Go does.
     static func reason(_ error: any Error) -> String {
         guard let error = error as? IOError else { return "\(error)" }
         return "bind: \(String(cString: strerror(error.errnoCode)).lowercased())"

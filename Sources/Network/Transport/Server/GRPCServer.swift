@@ -175,6 +175,7 @@ package final class GRPCServer: Sendable {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try self.accept(channel, listener) }
             }
+
         if case .unix = target {
         } else {
             _ =
@@ -190,6 +191,7 @@ package final class GRPCServer: Sendable {
                     ChannelOptions.Types.SocketOption(level: .tcp, name: Self.userTimeout),
                     value: SocketOptionValue(configuration.limits.writeStallTimeout.nanoseconds / 1_000_000))
         }
+
         let channel = try await Self.bind(bootstrap, to: target)
         let refused = state.withLockedValue { state in
             if !state.isShutDown { state.listeners.append(channel) }
@@ -217,6 +219,7 @@ package final class GRPCServer: Sendable {
     /// Call this on the channel's event loop, which must belong to the group.
     package func accept(_ channel: any Channel, _ listener: Listener) throws {
         guard let loop = loops[ObjectIdentifier(channel.eventLoop)] else { throw ChannelError.operationUnsupported }
+
         let connectionsMax = configuration.connectionsMax
         let isAccepted = openConnections.withLockedValue { count in
             guard count < connectionsMax else { return false }
@@ -228,22 +231,25 @@ package final class GRPCServer: Sendable {
             reporter.note(.tooMany(connectionsMax: connectionsMax))
             throw ChannelError.connectPending
         }
+
         channel.closeFuture.whenComplete { [openConnections] _ in openConnections.withLockedValue { $0 -= 1 } }
+
         if let security = listener.security {
             try security.install(channel)
             if listener.acceptsPlaintext {
                 try channel.pipeline.syncOperations.handler(type: TLSHandler.self).acceptsPlaintext = true
             }
         }
+
         try channel.pipeline.syncOperations.addHandler(HTTPConnectionHandler(loop: loop.value, listener: listener))
     }
 
-    /// Gives the further calls of an event loop to a dispatcher with the same methods. Call this on that loop.
+    /// Passes all further calls of an event loop to another dispatcher with the same methods. Call this on that loop.
     package func replaceDispatcher(on eventLoop: any EventLoop, by dispatcher: any RPCDispatcher) {
         loops[ObjectIdentifier(eventLoop)]?.value.dispatcher = dispatcher
     }
 
-    /// Ends the calls and the long HTTP answers of an event loop, but not its connections. Call this on that loop.
+    /// Ends the calls and the long HTTP responses of an event loop, but not its connections. Call this on that loop.
     package func endCalls(on eventLoop: any EventLoop, with status: RPCStatus) {
         loops[ObjectIdentifier(eventLoop)]?.value.endCalls(with: status)
     }
@@ -258,12 +264,14 @@ package final class GRPCServer: Sendable {
             return state.listeners
         }
         for listener in listeners { try? await listener.close() }
+
         // First let every event loop finish its queued work, because only then is the last accepted connection counted.
         for loop in loops.values { await loop.run { $0.beginShutdown() } }
         let end = NIODeadline.now() + gracePeriod
         while openConnections.withLockedValue({ $0 }) > 0, NIODeadline.now() < end {
             try? await Task.pause(for: .milliseconds(5))
         }
+
         for loop in loops.values { await loop.run { $0.endShutdown() } }
         let hardEnd = NIODeadline.now() + .seconds(2)
         while openConnections.withLockedValue({ $0 }) > 0, NIODeadline.now() < hardEnd {

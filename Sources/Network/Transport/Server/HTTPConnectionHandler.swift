@@ -47,7 +47,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         state = listener.security == nil ? .detecting(ByteBuffer()) : .securing
     }
 
-    // MARK: Life
+    // MARK: Life cycle
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
@@ -72,18 +72,22 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     private func opened() {
         guard openedAt == NIODeadline.uptimeNanoseconds(0), let context else { return }
+
         openedAt = loop.eventLoop.now
         loop.opened(self)
         if listener.security == nil { makeInfo(nil) }
+
         if loop.isShuttingDown { return context.close(promise: nil) }
         timersChanged()
     }
 
     private func closed() {
         if let timer { loop.wheel.cancel(timer) }
+
         let last = state
         state = .closed
         if case .http2(let connection) = last { connection.connectionClosed() }
+
         noteHeld(0)
         loop.closed(self)
     }
@@ -126,6 +130,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             unwrapInboundIn(data).withUnsafeReadableBytes { connection.bytesRead($0) }
             return
         }
+
         switch state {
         case .http1(let handler): handler.arrived(unwrapInboundIn(data))
         case .webSocket(let socket): socket.arrived(unwrapInboundIn(data))
@@ -165,7 +170,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if case .http1 = state { return context.fireErrorCaught(error) }
-        // The peer has reset the connection or sent a TLS alert. This is no error of the server.
+        // The peer has reset the connection or sent a TLS alert. This is not an error of the server.
         context.close(promise: nil)
     }
 
@@ -182,14 +187,17 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     /// Starts the detected protocol. `first` has the bytes that were read before.
     func start(protocol spoken: NegotiatedProtocol, first: ByteBuffer) {
         guard let context, let info, case .detecting = state else { return }
+
         let responder = loop.responder(listener: listener.name)
         switch spoken {
         case .http2:
             // TLS offers HTTP/2 on every listener, and clients such as Prometheus choose it.
             guard listener.isGRPCEnabled || info.isSecure else { return context.close(promise: nil) }
+
             // HTTP/2 does not use half-closed connections. If they are allowed, a write that fails while the end of the
             // input is being read trips an assertion of NIO (2.101, debug builds).
             try? context.channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
+
             let connection = ServerConnection(
                 loop: loop, info: info, isGRPCEnabled: listener.isGRPCEnabled, responder: responder, transport: self)
             state = .http2(connection)
@@ -199,6 +207,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             if first.readableBytesView.first == Self.handshakeRecord {
                 loop.configuration.onRejection?(info.remoteAddress, "the client speaks TLS to a port without TLS")
             }
+
             let handler = HTTP1Handler(
                 transport: self, eventLoop: loop.eventLoop, limits: loop.configuration.limits, info: info,
                 responder: responder, openedAt: openedAt)
@@ -206,6 +215,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             guard (try? handler.install(after: self, in: context)) != nil else { return context.close(promise: nil) }
             if first.readableBytes > 0 { handler.arrived(first) }
         }
+
         timersChanged()
     }
 
@@ -218,6 +228,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             closeNow()
             return nil
         }
+
         state = .webSocket(socket)
         timersChanged()
         return socket
@@ -231,6 +242,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         guard bytes != heldBytes else { return }
         // A closed connection has already given back its memory.
         if case .closed = state, bytes > 0 { return }
+
         if heldBytes == 0 { holdsSince = loop.memory.age }
         let change = bytes - heldBytes
         heldBytes = bytes
@@ -278,11 +290,14 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     func closeAfterFlush() {
         guard !isClosing, let context else { return }
         isClosing = true
+
         let (eventLoop, channel) = (context.eventLoop, context.channel)
         let flushed = eventLoop.makePromise(of: Void.self)
         flushed.futureResult.whenComplete { _ in
             eventLoop.scheduleTask(in: Self.lingerTime) { channel.close(promise: nil) }
         }
+
+        // If the peer never reads, the write never completes.
         eventLoop.scheduleTask(in: loop.configuration.limits.writeStallTimeout) { channel.close(promise: nil) }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: flushed)
     }
@@ -300,6 +315,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     fileprivate func timerFired(now: NIODeadline) {
         guard let timer, !isClosing else { return }
+
         let limits = loop.configuration.limits
         var next = NIODeadline.distantFuture
         switch state {
@@ -315,7 +331,9 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         case .webSocket(let socket):
             next = socket.closeAt
         }
+
         guard now < next else { return closeNow() }
+        // `checkTimers` may have closed the connection.
         if case .closed = state { return }
         if next < .distantFuture { loop.wheel.schedule(timer, due: next) } else { loop.wheel.cancel(timer) }
     }
@@ -330,7 +348,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         }
     }
 
-    /// Asks a long-running answer outside HTTP/2 to finish.
+    /// Asks a long-running response outside HTTP/2 to finish.
     func endResponse() {
         if case .http1(let handler) = state { handler.endResponse() }
         if case .webSocket(let socket) = state { socket.beginShutdown() }
@@ -345,7 +363,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
 /// The connection's entry in the deadline wheel.
 private final class ConnectionTimer: DeadlineEntry {
-    // Weak, because another entry that is due in the same tick may close the connection first.
+    // The reference is weak, because another entry that is due in the same tick may close the connection first.
     private weak var handler: HTTPConnectionHandler?
 
     init(_ handler: HTTPConnectionHandler) { self.handler = handler }

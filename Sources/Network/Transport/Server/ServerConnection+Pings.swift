@@ -3,10 +3,10 @@
 // gRPC in Go sizes its flow-control windows with *probes*: it sends a ping whenever data arrives and its last probe has
 // been acknowledged. At light load, prompt acknowledgements therefore add a wake-up, a read and a write to each call.
 // The server delays the acknowledgement of frequent probes while the windows limit nothing. RFC 9113, section 6.7,
-// recommends a prompt answer but sets no deadline. All other pings are acknowledged at once.
+// recommends a prompt response but sets no deadline. All other pings are acknowledged at once.
 //
 // The client takes the delay for the time of a round trip. Its window may therefore grow to two seconds of traffic, at
-// most 16 MiB, and may grow a few round trips late for a large answer.
+// most 16 MiB, and may grow a few round trips late for a large response.
 
 import NIOCore
 
@@ -22,7 +22,7 @@ struct WindowProbes {
     fileprivate var prompt: TokenBucket
     /// True if a larger window might have helped since the last probe.
     fileprivate var isWindowTight = false
-    /// Sends the delayed acknowledgement; nil if none is owed.
+    /// The timer that sends the delayed acknowledgement; nil if none is pending.
     fileprivate(set) var timer: Scheduled<Void>?
 
     init(now: NIODeadline) { prompt = TokenBucket(burst: 4, perSecond: 1, now: now) }
@@ -34,6 +34,7 @@ extension ServerConnection {
             if payload == Self.shutdownPing, isShuttingDown { sendFinalGoAway() }
             return
         }
+
         if payload == WindowProbes.payload { noteProbe() } else { acknowledgePing(payload) }
         if !strikes.pingReceived(now: now) {
             noteRejection("too_many_pings")
@@ -41,11 +42,12 @@ extension ServerConnection {
         }
     }
 
-    /// See `KeepaliveConfiguration.receiptInterval`. Called after a read, when its answers have been written.
+    /// See `KeepaliveConfiguration.receiptInterval`. Called after a read, when its responses have been written.
     func sendReceiptIfDue() {
         guard let interval = loop.configuration.keepalive.receiptInterval, stalledSince == nil,
             keepalive.lastRead > lastWrite + interval
         else { return }
+
         ping(Self.keepalivePing)
         flush()
     }
@@ -61,6 +63,7 @@ extension ServerConnection {
         if probes.isWindowTight || probes.timer != nil || probes.prompt.take(now: now) {
             return acknowledgePing(WindowProbes.payload)
         }
+
         probes.timer = loop.eventLoop.assumeIsolated().scheduleTask(in: WindowProbes.delay) { [weak self] in
             self?.acknowledgeDelayedProbe()
         }

@@ -20,6 +20,7 @@ extension ServerConnection {
                 call, http: "405",
                 RPCStatus(.internal, "Received a HEADERS frame with :method \"\(method)\" which should be POST"))
         }
+
         if call.request.hasTimeout {
             guard let timeout = call.request.timeout else {
                 return refuse(call, http: "400", RPCStatus(.internal, "malformed grpc-timeout"))
@@ -27,6 +28,7 @@ extension ServerConnection {
             call.deadline = now + timeout
         }
         guard call.request.hasMethodPath else { return refuseUnknown(call) }
+
         loop.noteStart(of: call)
         if let timeout = call.request.timeout, timeout < Self.timeoutMin {
             return call.fail(RPCStatus(.deadlineExceeded, "context deadline exceeded"))
@@ -37,8 +39,11 @@ extension ServerConnection {
                 .unimplemented, "grpc: Decompressor is not installed for grpc-encoding \"\(name)\"")
             return call.submitTrailersOnly(self, httpStatus: "200", acceptEncoding: true)
         }
+
         if let deadline = call.deadline { loop.wheel.schedule(call, due: deadline) }
+        // A unary call is dispatched later, when its message is complete.
         guard call.method.kind != .unary else { return }
+
         let handler = loop.dispatcher.callStarted(call)
         if call.isFinished { return }
         guard let handler else { return call.fail(RPCStatus(.unimplemented, "unimplemented")) }
@@ -46,7 +51,7 @@ extension ServerConnection {
         if isShuttingDown { handler.shuttingDown() }
     }
 
-    /// Answers a request without starting a call. The request is neither counted nor dispatched.
+    /// Refuses a request without starting a call. The request is neither counted nor dispatched.
     private func refuse(_ call: RPCCall, http: String, _ status: RPCStatus) {
         call.method = RPCMethod(index: -1, kind: .unary)
         call.status = status
@@ -59,6 +64,7 @@ extension ServerConnection {
         guard path.hasPrefix("/"), let slash = path.dropFirst().lastIndex(of: "/") else {
             return call.fail(RPCStatus(.unimplemented, "malformed method name: \"\(path)\""))
         }
+
         let service = String(path[path.index(after: path.startIndex)..<slash])
         let method = path[path.index(after: slash)...]
         let text =
@@ -73,6 +79,7 @@ extension ServerConnection {
             return refuse(
                 call, http: "415", RPCStatus(.invalidArgument, "invalid gRPC request content-type \"\(type)\""))
         }
+
         call.isPlainHTTP = true
         call.method = RPCMethod(index: -1, kind: .unary)
         loop.counters.httpRequests += 1
@@ -106,6 +113,7 @@ extension ServerConnection {
         guard !call.remoteClosed else { return }
         call.remoteClosed = true
         guard !call.isFinished else { return }
+
         if call.isPlainHTTP {
             if let input = call.input { return input.end() }
             if let responder { call.respond(with: responder, info: info) }
@@ -121,6 +129,7 @@ extension ServerConnection {
     /// Delivers the messages that were kept while the stream was paused.
     func deliverHeld(_ call: RPCCall) {
         guard !call.method.kind.takesOneMessage else { return }
+
         let used = deliver(call.inbound.readable, call)
         call.inbound.consume(used)
         inboundBufferedBytes -= used
@@ -140,6 +149,7 @@ extension ServerConnection {
         var used = 0
         call.isDelivering = true
         defer { call.isDelivering = false }
+
         while call.isLive, !call.isReceivingPaused {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[used...])
             guard let framed = nextMessage(rest, call, deliver: { call.handler?.received(message: $0) }) else { break }
@@ -205,10 +215,12 @@ extension ServerConnection {
             }
             return false
         }
+
         loop.counters.messagesReceived[call.method.index] += 1
         call.messageComplete = true
-        // Copy the message out of the shared output, because the answer may be compressed while the message is still in
-        // use.
+
+        // Copy the message out of the shared output, because the response may be compressed while the message is still
+        // in use.
         let plain = [UInt8](loop.gzip.output.readable)
         plain.withUnsafeBytes { deliver($0) }
         return true
@@ -256,6 +268,7 @@ extension ServerConnection {
         let bytes = isBorrowed ? borrowed : call.inbound.readable
         if isBorrowed { borrower = nil }
         guard bytes.count > 0 else { return call.fail(Self.noMessage) }
+
         let framed = nextMessage(bytes, call) { message in
             if call.method.kind == .unary {
                 loop.dispatcher.unary(call, message: message)
@@ -265,6 +278,7 @@ extension ServerConnection {
             }
         }
         if framed == nil { call.fail(RPCStatus(.internal, "unexpected EOF")) }
+
         if !isBorrowed {
             inboundBufferedBytes -= call.inbound.count
             call.inbound.clear(capacityKept: RawBuffer.idleCapacityMax)
@@ -284,6 +298,7 @@ extension ServerConnection {
         guard inboundBufferedBytes + bytes.count <= limits.inboundBufferedBytesMax else {
             return call.fail(RPCStatus(.resourceExhausted, "too many bytes of unfinished requests on this connection"))
         }
+
         call.noteHolding(self)
         call.inbound.append(bytes)
         // A request that grows by another slice does not count as slow.

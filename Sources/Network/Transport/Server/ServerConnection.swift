@@ -80,6 +80,7 @@ final class ServerConnection: HTTP2Session {
         self.isGRPCEnabled = isGRPCEnabled
         self.responder = responder
         self.transport = transport
+
         let limits = loop.configuration.limits
         let now = loop.eventLoop.now
         resets = TokenBucket(burst: limits.resetsBurst, perSecond: limits.resetsPerSecond, now: now)
@@ -101,6 +102,7 @@ final class ServerConnection: HTTP2Session {
         now = loop.eventLoop.now
         keepalive.bytesRead(now: now)
         loop.counters.receivedBytes += UInt64(bytes.count)
+
         if !receive(bytes) {
             isReceiving = false
             flush()
@@ -134,6 +136,7 @@ final class ServerConnection: HTTP2Session {
         guard !isClosed, !isFlushing, !isInsideLibrary else { return }
         isFlushing = true
         defer { isFlushing = false }
+
         // Calls end while their frames are written. One reading of the clock serves them all.
         now = loop.eventLoop.now
         while transport.isWritable {
@@ -145,17 +148,20 @@ final class ServerConnection: HTTP2Session {
                 transport.write(output)
             }
             if count >= WindowProbes.largeWriteBytes || outboundBufferedBytes > 0 { noteTightWindow() }
+
             tellWritable()
             if !more, writableAgain.isEmpty, count < Self.flushBytes {
                 burstBytes = 0
                 break
             }
+
             reportHeld()
             burstBytes += count
             if burstBytes >= Self.burstBytesMax {
                 pauseWriting()
                 break
             }
+
             if loop.memory.isExhausted {
                 // Each further stream would take more memory. The loop first ends streams that have held memory for
                 // long.
@@ -163,6 +169,7 @@ final class ServerConnection: HTTP2Session {
                 break
             }
         }
+
         if transport.isWritable {
             stalledSince = nil
             socketBytes = 0
@@ -174,12 +181,13 @@ final class ServerConnection: HTTP2Session {
                 transport.timersChanged()
             }
         }
+
         reportHeld()
         if isFinished { transport.closeAfterFlush() }
     }
 
-    /// Continues to write after the event loop has read its sockets. Otherwise a client that reads large answers as fast
-    /// as they are written would stop all other calls of the loop.
+    /// Postpones further writes until the event loop has read its sockets. Otherwise a client that reads large
+    /// responses as fast as they are written would stop all other calls of the loop.
     private func pauseWriting() {
         guard !isWritingPaused else { return }
         isWritingPaused = true
@@ -210,6 +218,7 @@ final class ServerConnection: HTTP2Session {
         let calls = (streams.count + pool.count) * Self.callBytes
         let held = buffers.bytes + headerBytes + keptBytes + socketBytes + calls
         guard held != reportedBytes else { return }
+
         let change = held - reportedBytes
         reportedBytes = held
         loop.noteHeld(change)
@@ -219,6 +228,7 @@ final class ServerConnection: HTTP2Session {
     func dropIdleMemory() {
         for call in pool { call.server = nil }
         pool = []
+
         for stream in streams {
             if stream.inbound.isEmpty { stream.inbound.clear(capacityKept: 0) }
             if stream.outbound.isEmpty { stream.outbound.clear(capacityKept: 0) }
@@ -235,6 +245,7 @@ final class ServerConnection: HTTP2Session {
             holders.append(MemoryHolder(kind: .connection(handler), bytes: bytes, since: stalledAge))
             return
         }
+
         for case let call as RPCCall in streams where call.heldBytes > 0 {
             holders.append(MemoryHolder(kind: .call(call), bytes: call.heldBytes, since: call.holdsSince))
         }
@@ -244,13 +255,16 @@ final class ServerConnection: HTTP2Session {
     func connectionClosed() {
         guard !isClosed else { return }
         isClosed = true
+
         probes.timer?.cancel()
         while !streams.isEmpty { end(at: streams.count - 1) }
+
         headerCall = nil
         borrower = nil
         writableAgain = []
         for call in pool { call.server = nil }
         pool = []
+
         loop.noteHeld(-reportedBytes)
         reportedBytes = 0
         invalidate()
@@ -274,6 +288,7 @@ final class ServerConnection: HTTP2Session {
     func checkTimers(now: NIODeadline) -> NIODeadline {
         self.now = now
         var next = NIODeadline.distantFuture
+
         switch keepalive.check(now: now) {
         case .wait(let until): next = until
         case .ping(let until):
@@ -284,6 +299,7 @@ final class ServerConnection: HTTP2Session {
             transport.closeNow()
             return .distantFuture
         }
+
         if let headersSince {
             let limit = headersSince + limits.headersTimeout
             guard now < limit else {
@@ -295,6 +311,7 @@ final class ServerConnection: HTTP2Session {
             }
             next = min(next, limit)
         }
+
         if let stalledSince {
             let limit = stalledSince + limits.writeStallTimeout
             guard now < limit else {
@@ -314,6 +331,7 @@ final class ServerConnection: HTTP2Session {
     func beginShutdown() {
         guard !isShuttingDown else { return }
         isShuttingDown = true
+
         announceShutdown()
         ping(Self.shutdownPing)
         for case let call as RPCCall in streams { call.handler?.shuttingDown() }
@@ -328,6 +346,7 @@ final class ServerConnection: HTTP2Session {
             call.fail(RPCStatus(.unavailable, "the server is shutting down"))
             call.reportCancelled(hasResponded: hasResponded)
         }
+
         terminate(code: .noError)
         flush()
     }
@@ -346,17 +365,20 @@ final class ServerConnection: HTTP2Session {
             headerCall = nil
             return true
         }
+
         if isTerminated || outboundBufferedBytes >= limits.outboundBufferedBytesMax
             || (loop.memory.isExhausted && max(reportedBytes, buffers.bytes) > Self.spareBytes)
         {
             reset(streamID: streamID, code: .refusedStream)
             return true
         }
+
         let call = takeCall()
         if call.server !== self { call.server = self }
         adopt(call, id: streamID)
         nghttp2_session_set_stream_user_data(
             session, streamID, Unmanaged.passUnretained(call as HTTP2Stream).toOpaque())
+
         loop.counters.streamsOpened += 1
         headerCall = .passUnretained(call)
         headersSince = now
@@ -384,15 +406,19 @@ final class ServerConnection: HTTP2Session {
             if endStream, let call = call(streamID) { requestEnded(call) }
             return
         }
+
         guard let call = headerCall?.takeUnretainedValue() else { return }
         headerCall = nil
+
         call.startedAt = now
         call.holdsSince = loop.memory.age
         headerBytes += call.request.heldBytes
+
         guard call.request.isOverLimit || call.request.isComplete() else {
             call.isFinished = true
             return reset(streamID: streamID, code: .protocolError)
         }
+
         start(call)
         if endStream { requestEnded(call) }
     }
@@ -401,11 +427,13 @@ final class ServerConnection: HTTP2Session {
         guard let call = call(streamID), !call.isFinished else {
             return giveBack(bytes.count, streamID: streamID)
         }
+
         if call.isReceivingPaused {
             call.unreturnedWindowBytes += bytes.count
         } else {
             giveBack(bytes.count, streamID: streamID)
         }
+
         accept(bytes, call)
     }
 
@@ -419,6 +447,7 @@ final class ServerConnection: HTTP2Session {
 
     override func streamClosed(streamID: Int32, code: HTTP2ErrorCode) {
         guard let session, let pointer = nghttp2_session_get_stream_user_data(session, streamID) else { return }
+
         // Do not retain the call here: `end` reuses its object only if nothing else refers to it.
         let position = Unmanaged<HTTP2Stream>.fromOpaque(pointer)._withUnsafeGuaranteedRef { $0.position }
         if headerCall?.toOpaque() == pointer { headerCall = nil }
@@ -437,20 +466,23 @@ final class ServerConnection: HTTP2Session {
     private func end(at position: Int) {
         var call = unsafeDowncast(removeStream(at: position), to: RPCCall.self)
         loop.wheel.cancel(call)
+
         // The headers were counted only if they were complete.
         if call.holdsSince != 0 { headerBytes -= call.request.heldBytes }
         call.streamClosed()
         if call.keptBytes != 0 { call.keptBytes = 0 }
+
         loop.counters.streamsClosed += 1
         if call.isStarted { loop.noteEnd(of: call, from: info, now: now) }
         if call.unreturnedWindowBytes > 0, let session {
             nghttp2_session_consume_connection(session, call.unreturnedWindowBytes)
         }
+
         if !isClosed, pool.count < Self.poolMax, isKnownUniquelyReferenced(&call) {
             call.recycle()
             pool.append(call)
         } else {
-            // Frees the buffer now, because other code may retain the call for a long time.
+            // The buffer is freed now, because other code may retain the call for a long time.
             call.outbound.clear(capacityKept: 0)
             call.server = nil
         }

@@ -12,6 +12,7 @@ package struct ClientVersion: Hashable, Sendable, CustomStringConvertible {
     init(_ text: UnsafeRawBufferPointer) {
         word = text.count <= 8 ? 0 : Self.other.word
         guard text.count <= 8 else { return }
+
         for byte in text {
             let isPlain =
                 byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9") || byte == UInt8(ascii: ".")
@@ -103,6 +104,7 @@ package struct ServerCounters: Sendable {
             clients[index].streams += streams
             return
         }
+
         guard clients.count < Self.clientVersionsMax || version == .other else {
             return note(.other, unary: unary, streams: streams)
         }
@@ -111,6 +113,7 @@ package struct ServerCounters: Sendable {
 
     package mutating func add(_ other: ServerCounters) {
         for client in other.clients { note(client.version, unary: client.unary, streams: client.streams) }
+
         receivedBytes += other.receivedBytes
         sentBytes += other.sentBytes
         connectionsOpened += other.connectionsOpened
@@ -120,6 +123,7 @@ package struct ServerCounters: Sendable {
         streamsOpened += other.streamsOpened
         streamsClosed += other.streamsClosed
         httpRequests += other.httpRequests
+
         for index in started.indices where index < other.started.count {
             started[index] += other.started[index]
             messagesReceived[index] += other.messagesReceived[index]

@@ -24,6 +24,7 @@ extension ServerLoop {
     private func watchMemory() {
         let isWatched = memory.heldBytes > Self.watchedBytes || memory.isTight
         guard isWatched, memoryTimer == nil, !isEnded else { return }
+
         let loop = NIOLoopBound(self, eventLoop: eventLoop)
         memoryTimer = eventLoop.scheduleTask(in: Self.memoryTickTime) { loop.value.memoryTick() }
     }
@@ -40,6 +41,7 @@ extension ServerLoop {
     private func endSlowClientsSoon() {
         guard !isReliefQueued, !isEnded else { return }
         isReliefQueued = true
+
         let loop = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.execute {
             loop.value.isReliefQueued = false
@@ -49,8 +51,9 @@ extension ServerLoop {
         }
     }
 
-    /// Spares connections with less than half of the average memory. When another client's idle streams fill the memory,
-    /// their calls are the only holders, and ending them would free nothing.
+    /// Returns the holders of the connections that have at least half of the average memory. If one client's idle
+    /// streams fill the memory, the calls of light connections are the only holders, and ending them would free almost
+    /// nothing.
     private func holdersOfHeavyConnections() -> [MemoryHolder] {
         let fairBytes: Int = memory.heldBytes / max(1, handlers.count) / 2
         return handlers.values.flatMap { handler -> [MemoryHolder] in
@@ -65,10 +68,12 @@ extension ServerLoop {
     private func endSlowClients() {
         for handler in handlers.values { handler.http2?.dropIdleMemory() }
         memory.publish()
+
         let holders: [MemoryHolder] = holdersOfHeavyConnections()
         let youngest = memory.isExhausted ? memory.age : memory.age &- min(memory.age, Self.patienceTicks)
         let chosen = MemoryHolder.choose(from: holders, bytes: memory.excessBytes, youngest: youngest)
         guard !chosen.isEmpty else { return }
+
         let status = RPCStatus(
             .unavailable,
             "etcdserver: out of memory for clients: this stream was not read, or not finished, for too long")
@@ -78,6 +83,7 @@ extension ServerLoop {
             case .connection(let handler): handler.abandon()
             }
         }
+
         counters.endedForMemory += UInt64(chosen.count)
         configuration.onMemoryRelief?(chosen.count, chosen.reduce(0) { $0 + $1.bytes })
         memory.publish()

@@ -11,10 +11,12 @@ final class ServerLoop {
     let gzip = Gzip()
     /// The buffer into which a `SlicedBody` writes.
     var slice: ByteBuffer
-    /// Accesses cannot overlap, because no change of a counter calls other code. Each message changes some.
+    /// Exclusivity is not checked, because each message changes several counters. Accesses cannot overlap, because no
+    /// change of a counter calls other code.
     @exclusivity(unchecked) var counters: ServerCounters
     let memory: ClientMemory
     var memoryTimer: Scheduled<Void>?
+    /// True while a task is queued that ends slow clients, because the memory is exhausted.
     var isReliefQueued = false
     /// The open connections. Their order does not matter, because all are treated alike.
     private(set) var handlers: [ObjectIdentifier: HTTPConnectionHandler] = [:]
@@ -35,6 +37,7 @@ final class ServerLoop {
         self.eventLoop = eventLoop
         self.dispatcher = dispatcher
         self.configuration = configuration
+
         wheel = DeadlineWheel(loop: eventLoop)
         work = LongWork(eventLoop: eventLoop)
         output = OutputBuffer(allocator: ByteBufferAllocator())
@@ -81,8 +84,10 @@ final class ServerLoop {
         if configuration.measuresHandling {
             counters.noteHandling(index, nanoseconds: (NIODeadline.now() - call.startedAt).nanoseconds)
         }
+
         guard call.method.kind == .unary else { return }
         dispatcher.unaryEnded(call, after: duration)
+
         guard duration > configuration.slowCallTime else { return }
         configuration.onSlowCall?(
             SlowCall(methodIndex: index, client: client?.remoteAddress, duration: duration, code: call.status.code))
@@ -93,6 +98,7 @@ final class ServerLoop {
         unflushed.append(connection)
         guard unflushed.count == 1 else { return }
         if let flushTask { return eventLoop.execute(flushTask) }
+
         let loop = NIOLoopBound(self, eventLoop: eventLoop)
         let task: @Sendable () -> Void = { loop.value.flushAll() }
         flushTask = task

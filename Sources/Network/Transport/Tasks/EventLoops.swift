@@ -1,9 +1,10 @@
 import NIOCore
 
-/// The number of event loops, which must not grow with the largest machines.
+/// Chooses the number of event loops, which is limited even on the largest machines.
 package enum EventLoops {
-    /// Each loop takes three file descriptors of `DescriptorLimit.reserve`, two readers of the store, and one of the 255
-    /// numbers that a request's ID has room for. Sixteen loops bring more work than a member's other threads can do.
+    /// Each loop takes three file descriptors of `DescriptorLimit.reserve`, two readers of the store, and one of the
+    /// 255 numbers that a request's ID has room for. Sixteen loops already supply more work than a member's other
+    /// threads can do.
     package static let countMax = 16
 
     /// The default: one loop for each processor that the log, the apply and the store thread leave over. A single loop

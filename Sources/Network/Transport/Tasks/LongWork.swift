@@ -3,8 +3,8 @@ package import NIOCore
 
 /// Runs the slices of long work on an event loop, and lets the loop read its sockets between them.
 ///
-/// `EventLoop.execute` cannot do that: SwiftNIO polls sockets only when no task is ready, so a task that submits its own
-/// continuation stops all clients of the loop. Owner: the event loop.
+/// `EventLoop.execute` cannot do that: SwiftNIO polls sockets only when no task is ready, so a task that submits its
+/// own continuation stops all clients of the loop. Owner: the event loop.
 package final class LongWork {
     /// The pause between two rounds. No slice is ready during it, so the loop polls its sockets.
     private static let pause = TimeAmount.microseconds(20)

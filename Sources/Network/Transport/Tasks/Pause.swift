@@ -2,12 +2,13 @@ import NIOCore
 import NIOPosix
 
 extension Task where Success == Never, Failure == Never {
-    /// Suspends the current task, as `Task.sleep(for:)` does. `Task.sleep` always starts libdispatch's threads, which need
-    /// `/proc` (see `TaskThreads`).
+    /// Suspends the current task, as `Task.sleep(for:)` does. `Task.sleep` always starts libdispatch's threads, which
+    /// need `/proc` (see `TaskThreads`).
     ///
     /// - Throws: `CancellationError` when the task is cancelled, before or during the pause.
     package static func pause(for duration: Duration) async throws {
         try Task<Never, Never>.checkCancellation()
+
         let end = PauseTimer.loop.makePromise(of: Void.self)
         let timer = PauseTimer.loop.scheduleTask(in: TimeAmount(duration)) { end.succeed() }
         try await withTaskCancellationHandler {

@@ -3,9 +3,9 @@ import NIOPosix
 
 /// The threads that run Swift's tasks in the programs `martlet` and `martletctl`.
 ///
-/// By default tasks run on libdispatch's threads, of which a machine with one core gets two at most. Two tasks that block,
-/// on standard input or on a disk, would then stop all others. Only the packaged programs also have the replacement of
-/// `open`, without which libdispatch ends the process where `/proc` is not mounted.
+/// By default tasks run on libdispatch's threads, of which a machine with one core gets two at most. Two tasks that
+/// block, on standard input or on a disk, would then stop all others. libdispatch also crashes the process where
+/// `/proc` is not mounted, unless `open` is replaced, as it is only in the packaged binaries.
 package enum TaskThreads {
     /// There are several threads, because tasks may block: `martletctl watch` waits for commands on standard input.
     private static let threads = NIOThreadPool(numberOfThreads: 4)
