@@ -37,7 +37,10 @@ extension NameLookup {
         var found: [ServiceRecord] = []
         var failures: [String] = []
         for scheme in [ServerURL.Scheme.https, .http] {
-            let label = service.rawValue + (scheme == .https ? "-ssl" : "") + (name.isEmpty ? "" : "-" + name)
+            var label = service.rawValue
+            if scheme == .https { label += "-ssl" }
+            if !name.isEmpty { label += "-" + name }
+
             let question = "_\(label)._tcp.\(domain)"
             do throws(Failure) {
                 found += try records(in: response(to: question), scheme: scheme)
@@ -61,7 +64,8 @@ extension NameLookup {
     /// The SRV records among the answers of a DNS message (RFC 1035, section 4.1). Throws if there is none.
     package static func records(in message: [UInt8], scheme: ServerURL.Scheme) throws(Failure) -> [ServiceRecord] {
         var reader = MessageReader(message: message, offset: 4)
-        let (questions, answers) = (try reader.number(), try reader.number())
+        let questions = try reader.number()
+        let answers = try reader.number()
 
         reader.offset = headerBytes
         for _ in 0..<questions {
@@ -79,7 +83,9 @@ extension NameLookup {
             reader.offset += length
             guard type == serviceType else { continue }
 
-            let (priority, weight, port) = (try data.number(), try data.number(), try data.number())
+            let priority = try data.number()
+            let weight = try data.number()
+            let port = try data.number()
             let host = try data.name()
             // The target "." means that the domain does not offer the service.
             if host.isEmpty { continue }

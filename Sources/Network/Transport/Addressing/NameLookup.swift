@@ -44,22 +44,22 @@ package enum NameLookup {
     ) async throws(Failure) -> [SocketAddress] {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return [address] }
 
-        let answer = FirstResponse()
+        let response = FirstResponse()
         let timer = Task {
             try? await Task.pause(for: .nanoseconds(timeout.nanoseconds))
-            answer.give(.failure(Failure(description: "lookup \(host): i/o timeout")))
+            response.give(.failure(Failure(description: "lookup \(host): i/o timeout")))
         }
         defer { timer.cancel() }
 
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                answer.await(continuation)
+                response.await(continuation)
                 threads.submit { _ in
-                    answer.give(Result { () throws(Failure) in try addresses(of: host, port: port) })
+                    response.give(Result { () throws(Failure) in try addresses(of: host, port: port) })
                 }
             }
         } onCancel: {
-            answer.give(.failure(Failure(description: "lookup \(host): operation was canceled")))
+            response.give(.failure(Failure(description: "lookup \(host): operation was canceled")))
         }.get()
     }
 
@@ -128,27 +128,27 @@ package enum NameLookup {
     private final class FirstResponse: Sendable {
         typealias Response = Result<[SocketAddress], Failure>
         private struct State {
-            var answer: Response?
+            var response: Response?
             var continuation: CheckedContinuation<Response, Never>?
         }
         private let state = NIOLockedValueBox(State())
 
         func await(_ continuation: CheckedContinuation<Response, Never>) {
             let early = state.withLockedValue { state -> Response? in
-                if state.answer == nil { state.continuation = continuation }
-                return state.answer
+                if state.response == nil { state.continuation = continuation }
+                return state.response
             }
             if let early { continuation.resume(returning: early) }
         }
 
-        func give(_ answer: Response) {
+        func give(_ response: Response) {
             let waiting = state.withLockedValue { state -> CheckedContinuation<Response, Never>? in
-                guard state.answer == nil else { return nil }
-                state.answer = answer
+                guard state.response == nil else { return nil }
+                state.response = response
                 defer { state.continuation = nil }
                 return state.continuation
             }
-            waiting?.resume(returning: answer)
+            waiting?.resume(returning: response)
         }
     }
 }

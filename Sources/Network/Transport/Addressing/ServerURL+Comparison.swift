@@ -7,17 +7,18 @@ extension ServerURL {
     /// later than this member. Blocks.
     package static func areEqual(_ a: [ServerURL], _ b: [ServerURL], timeout: TimeAmount) -> Bool {
         guard a.count == b.count else { return false }
-        let (a, b) = (a.filter { !b.contains($0) }, b.filter { !a.contains($0) })
+        let onlyInA = a.filter { !b.contains($0) }
+        let onlyInB = b.filter { !a.contains($0) }
 
         // A lookup changes neither port nor scheme, so these must be equal.
-        guard a.map(\.shape).sorted() == b.map(\.shape).sorted() else { return false }
+        guard onlyInA.map(\.shape).sorted() == onlyInB.map(\.shape).sorted() else { return false }
 
         let deadline = NIODeadline.now() + timeout
-        var places = b.map { $0.places(until: deadline) }
-        for url in a {
-            let own = url.places(until: deadline)
-            guard let match = places.firstIndex(where: { !$0.isDisjoint(with: own) }) else { return false }
-            places.remove(at: match)
+        var unmatched = onlyInB.map { $0.endpoints(until: deadline) }
+        for url in onlyInA {
+            let own = url.endpoints(until: deadline)
+            guard let match = unmatched.firstIndex(where: { !$0.isDisjoint(with: own) }) else { return false }
+            unmatched.remove(at: match)
         }
         return true
     }
@@ -29,21 +30,21 @@ extension ServerURL {
     }
 
     /// An address that a URL resolves to.
-    private struct Place: Hashable {
+    private struct Endpoint: Hashable {
         var isSecure: Bool
         var address: SocketAddress?
         var path: String?
     }
 
     /// The addresses that the URL resolves to. Empty if the name cannot be resolved in time.
-    private func places(until deadline: NIODeadline) -> Set<Place> {
+    private func endpoints(until deadline: NIODeadline) -> Set<Endpoint> {
         guard case .tcp(let host, let port) = address else {
-            return [Place(isSecure: isSecure, path: description)]
+            return [Endpoint(isSecure: isSecure, path: description)]
         }
 
         while true {
             if let found = try? NameLookup.addresses(of: host, port: port) {
-                return Set(found.map { Place(isSecure: isSecure, address: $0.unmapped) })
+                return Set(found.map { Endpoint(isSecure: isSecure, address: $0.unmapped) })
             }
             guard deadline - .now() > .seconds(1) else { return [] }
             sleep(1)

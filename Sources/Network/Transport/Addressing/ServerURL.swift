@@ -151,7 +151,8 @@ package enum ServerAddress: Sendable, Hashable {
 
         guard let colon = text.lastIndex(of: ":") else { return text.contains("]") ? nil : (text, nil) }
         let host = text[..<colon]
-        return host.contains(":") || host.contains("]") ? nil : (host, text[text.index(after: colon)...])
+        guard !host.contains(":"), !host.contains("]") else { return nil }
+        return (host, text[text.index(after: colon)...])
     }
 }
 
@@ -168,16 +169,18 @@ enum IPv6Text {
     /// The shortest form of an address (RFC 5952), followed by `%` and its zone if it has one. Nil for an invalid
     /// address.
     static func shortest(_ text: Substring) -> String? {
-        let pieces = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false)
+        let parts = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false)
         var bytes = [UInt8](repeating: 0, count: 16)
-        guard inet_pton(AF_INET6, String(pieces[0]), &bytes) == 1 else { return nil }
+        guard inet_pton(AF_INET6, String(parts[0]), &bytes) == 1 else { return nil }
 
         var buffer = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         guard inet_ntop(AF_INET6, bytes, &buffer, socklen_t(buffer.count)) != nil else { return nil }
         let address = String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
 
-        guard pieces.count == 2 else { return address }
-        let zone = pieces[1].hasPrefix("25") && pieces[1].count > 2 ? pieces[1].dropFirst(2) : pieces[1]
+        guard parts.count == 2 else { return address }
+        // In a URL, the `%` before a zone is written as `%25`.
+        let isEscaped = parts[1].hasPrefix("25") && parts[1].count > 2
+        let zone = isEscaped ? parts[1].dropFirst(2) : parts[1]
         return zone.isEmpty ? nil : "\(address)%\(zone)"
     }
 }

@@ -17,7 +17,8 @@ extension ClientConnection {
     func responseEnded(_ call: ClientCall) {
         call.remoteClosed = true
         // The server does not need the rest of the request.
-        if !call.outboundClosed || !call.outbound.isEmpty { reset(streamID: call.streamID, code: .cancel) }
+        let isStillSending = !call.outboundClosed || !call.outbound.isEmpty
+        if isStillSending { reset(streamID: call.streamID, code: .cancel) }
     }
 
     func checkSize(_ call: ClientCall) {
@@ -50,7 +51,8 @@ extension ClientConnection {
         call.inbound.consume(used)
         if call.position >= 0 { inboundBufferedBytes -= used }
 
-        if call.isLive, call.position < 0, !call.isReceivingPaused { finishHeld(call) }
+        let isStreamClosed = call.position < 0
+        if call.isLive, isStreamClosed, !call.isReceivingPaused { finishHeld(call) }
     }
 
     /// Passes the complete messages at the start of `bytes` to the handler. Returns the number of bytes used.

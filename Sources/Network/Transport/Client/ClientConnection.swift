@@ -201,7 +201,8 @@ package final class ClientConnection: HTTP2Session {
         provider.read_callback = readData
 
         let id: Int32
-        if metadata.isEmpty, deadline == nil, !configuration.compressesRequests {
+        let needsExtraFields = !metadata.isEmpty || deadline != nil || configuration.compressesRequests
+        if !needsExtraFields {
             id = nghttp2_submit_request(session, nil, fields.baseAddress, fields.count, &provider, pointer)
         } else {
             var extra = metadata
@@ -287,7 +288,8 @@ package final class ClientConnection: HTTP2Session {
             if !calls.isEmpty { writableAgain.removeAll(keepingCapacity: true) }
             for call in calls where call.isLive { call.handler?.writable() }
 
-            if !more, calls.isEmpty, count < Self.flushBytes { break }
+            let isDrained = !more && calls.isEmpty && count < Self.flushBytes
+            if isDrained { break }
         }
 
         if isFinished { transport.closeNow() }
@@ -415,7 +417,8 @@ package final class ClientConnection: HTTP2Session {
             call.unreturnedWindowBytes = 0
         }
 
-        if call.handler != nil, !call.isEnded, status.isOK, !call.inbound.isEmpty {
+        let isOpenStream = call.handler != nil && !call.isEnded
+        if isOpenStream, status.isOK, !call.inbound.isEmpty {
             guard !call.isReceivingPaused else {
                 // The last messages have not been delivered yet. The call stays open until its owner has taken them.
                 call.heldOutcome = status

@@ -93,7 +93,8 @@ final class ClientHandler: ChannelDuplexHandler {
         guard !isClosed else { return }
         isClosed = true
 
-        let hint = security == nil && connection != nil ? "; does it want TLS (https://)?" : ""
+        let hasSentPlaintext = security == nil && connection != nil
+        let hint = hasSentPlaintext ? "; does it want TLS (https://)?" : ""
         let text = "connection error: the server closed the connection at once\(hint)"
         // This has no effect if the connection was established, because the promise is then already complete.
         ready.fail(reason ?? RPCStatus(.unavailable, text))

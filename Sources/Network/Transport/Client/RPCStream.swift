@@ -50,12 +50,12 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
             if state.withLockedValue({ $0.isWritable }) { break }
 
             await withCheckedContinuation { continuation in
-                let goOn = state.withLockedValue { state in
+                let isReady = state.withLockedValue { state in
                     if state.isWritable || state.outcome != nil { return true }
                     state.writer = continuation
                     return false
                 }
-                if goOn { continuation.resume() }
+                if isReady { continuation.resume() }
             }
         }
 
@@ -178,12 +178,12 @@ package final class RPCStream: AsyncSequence, RPCClientStreamHandler, Sendable {
     private func waitForMessage() async {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                let goOn = state.withLockedValue { state in
+                let isReady = state.withLockedValue { state in
                     if !state.messages.isEmpty || state.outcome != nil { return true }
                     state.reader = continuation
                     return false
                 }
-                if goOn { continuation.resume() }
+                if isReady { continuation.resume() }
             }
         } onCancel: {
             cancel()

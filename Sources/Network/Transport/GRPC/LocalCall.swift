@@ -176,7 +176,8 @@ package final class LocalCall {
     }
 
     private func dropProducers() {
-        let (body, source) = (body, source)
+        let body = self.body
+        let source = self.source
         self.body = nil
         self.source = nil
         body?.cancelled()

@@ -79,9 +79,8 @@ extension RPCCall {
         list.append(contentsOf: response.headers.map { (name: $0.name, value: $0.value) })
         if let length { list.append((name: "content-length", value: "\(length)")) }
 
-        if !String(decoding: request.methodName, as: UTF8.self).elementsEqual("HEAD") {
-            appendHTTP(response.body, server)
-        }
+        let isHeadRequest = String(decoding: request.methodName, as: UTF8.self).elementsEqual("HEAD")
+        if !isHeadRequest { appendHTTP(response.body, server) }
 
         var provider = nghttp2_data_provider()
         provider.source.ptr = Unmanaged.passUnretained(self as HTTP2Stream).toOpaque()

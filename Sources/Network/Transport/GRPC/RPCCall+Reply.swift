@@ -30,7 +30,10 @@ extension RPCCall {
     /// Responds with one message of exactly `length` bytes and OK. `body` produces the bytes as the client takes them.
     /// If it produces another number of bytes, the stream is reset.
     package func reply(length: Int, body: any SlicedBody) {
-        guard isLive, let server else { return local.map { $0.take(body, length: length) } ?? body.cancelled() }
+        guard isLive, let server else {
+            guard let local else { return body.cancelled() }
+            return local.take(body, length: length)
+        }
         guard checkSize(length) else { return body.cancelled() }
         if length == 0 { return reply(size: 0) { _ in } }
 
@@ -52,7 +55,10 @@ extension RPCCall {
 
     /// Sends the messages of `source` as the client takes them, and then OK.
     package func stream(from source: any RPCMessageSource) {
-        guard isLive, let server else { return local.map { $0.take(source) } ?? source.cancelled() }
+        guard isLive, let server else {
+            guard let local else { return source.cancelled() }
+            return local.take(source)
+        }
 
         self.source = source
         takesTurns = true
@@ -105,12 +111,12 @@ extension RPCCall {
     /// Resumes the delivery of messages. The kept messages are delivered before this returns.
     package func resumeReceiving() {
         guard isReceivingPaused else { return }
+        isReceivingPaused = false
         guard let server else {
-            isReceivingPaused = false
-            return local?.deliver() ?? ()
+            local?.deliver()
+            return
         }
 
-        isReceivingPaused = false
         server.giveBack(unreturnedWindowBytes, streamID: streamID)
         unreturnedWindowBytes = 0
 
@@ -228,7 +234,10 @@ extension RPCCall {
 
         isFinished = true
         if !status.isOK { self.status = status }
-        guard let server else { return local?.end(status) ?? () }
+        guard let server else {
+            local?.end(status)
+            return
+        }
 
         server.loop.wheel.cancel(self)
         if bodyBytesLeft > 0 {

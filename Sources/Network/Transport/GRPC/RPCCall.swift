@@ -160,7 +160,10 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         isFull = false
         takesTurns = false
 
-        if isPlainHTTP { (isPlainHTTP, input) = (false, nil) }
+        if isPlainHTTP {
+            isPlainHTTP = false
+            input = nil
+        }
         isReadOnly = false
         isStarted = false
         method = RPCMethod(index: -1, kind: .unary)
@@ -175,7 +178,9 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
 
         server.now = now
         let hasResponded = headersSubmitted
-        if (hasResponded && bufferedBytes > 0) || bodyBytesLeft > 0 {
+        // Trailers would wait behind the unsent data, so only a reset ends such a call on time.
+        let hasUnsentData = (hasResponded && bufferedBytes > 0) || bodyBytesLeft > 0
+        if hasUnsentData {
             status = RPCStatus(.deadlineExceeded, "context deadline exceeded")
             isFinished = true
             server.reset(streamID: streamID, code: .cancel)
@@ -213,7 +218,8 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     }
 
     func dropProducers() {
-        let (body, source) = (body, source)
+        let body = self.body
+        let source = self.source
         self.body = nil
         self.source = nil
 
@@ -239,9 +245,10 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         // A client may send pings to measure the connection while it receives data (gRPC proposal A8).
         server?.payloadSent()
 
-        guard isFull, let server,
-            bufferedBytes < min(session.limits.streamLowWaterBytes, server.loop.memory.streamRoomBytes / 4)
-        else { return }
+        guard isFull, let server else { return }
+        let lowWaterBytes = min(session.limits.streamLowWaterBytes, server.loop.memory.streamRoomBytes / 4)
+        guard bufferedBytes < lowWaterBytes else { return }
+
         isFull = false
         if handler != nil { server.becameWritable(self) }
     }

@@ -129,13 +129,15 @@ final class RequestHead {
     /// Checks a field without a special meaning. The request is malformed if the name has capitals, if it belongs to
     /// HTTP/1.1, or if it is an unknown pseudo-header field.
     private func checkOther(_ name: UnsafeRawBufferPointer) {
-        let isCapital = name.contains { $0 >= UInt8(ascii: "A") && $0 <= UInt8(ascii: "Z") }
-        if name.first == UInt8(ascii: ":") || name.count == 0 || isCapital || name.equals("connection")
-            || name.equals("transfer-encoding") || name.equals("upgrade") || name.equals("keep-alive")
-            || name.equals("proxy-connection")
-        {
-            isMalformed = true
-        }
+        let hasCapitals = name.contains { $0 >= UInt8(ascii: "A") && $0 <= UInt8(ascii: "Z") }
+        let isPseudoField = name.first == UInt8(ascii: ":")
+        if isPseudoField || name.count == 0 || hasCapitals || Self.isConnectionSpecific(name) { isMalformed = true }
+    }
+
+    /// Returns whether a field belongs to the connection management of HTTP/1.1 (RFC 9113, 8.2.2).
+    private static func isConnectionSpecific(_ name: UnsafeRawBufferPointer) -> Bool {
+        name.equals("connection") || name.equals("transfer-encoding") || name.equals("upgrade")
+            || name.equals("keep-alive") || name.equals("proxy-connection")
     }
 
     /// Adds one field of the request.

@@ -192,7 +192,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
             return refuse(.payloadTooLarge)
         }
 
-        if head.headers.first(name: "expect")?.lowercased() == "100-continue", serving == nil, queue.isEmpty {
+        let expectsContinue = head.headers.first(name: "expect")?.lowercased() == "100-continue"
+        if expectsContinue, serving == nil, queue.isEmpty {
             let part = HTTPServerResponsePart.head(HTTPResponseHead(version: head.version, status: .continue))
             context?.writeAndFlush(wrapOutboundOut(part), promise: nil)
         }
@@ -347,14 +348,14 @@ final class HTTP1Handler: ChannelDuplexHandler {
             headers.remove(name: "content-length")
         }
 
-        let isOld = head.version.major == 1 && head.version.minor == 0
-        if !keepsAlive(head) || (length == nil && isOld) {
+        let isHTTP10 = head.version.major == 1 && head.version.minor == 0
+        if !keepsAlive(head) || (length == nil && isHTTP10) {
             headers.replaceOrAdd(name: "connection", value: "close")
-        } else if isOld {
+        } else if isHTTP10 {
             headers.replaceOrAdd(name: "connection", value: "keep-alive")
         }
         let status = HTTPResponseStatus(statusCode: response.status)
-        write(.head(HTTPResponseHead(version: isOld ? .http1_0 : .http1_1, status: status, headers: headers)))
+        write(.head(HTTPResponseHead(version: isHTTP10 ? .http1_0 : .http1_1, status: status, headers: headers)))
     }
 
     private func writeBody(_ bytes: ByteBuffer, to head: HTTPRequestHead) {
@@ -406,8 +407,10 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
         // The parser is running and continues by itself.
         if isParsing, queue.isEmpty { return }
-        // Deferred, because a responder that answers at once would otherwise recurse for each pipelined request.
-        guard !queue.isEmpty || unparsed.readableBytes > 0 || isReadHeld || inputClosed else { return }
+        let hasPendingInput = !queue.isEmpty || unparsed.readableBytes > 0 || isReadHeld || inputClosed
+        guard hasPendingInput else { return }
+
+        // The work is deferred, because an immediate response would otherwise recurse for each pipelined request.
         let me = NIOLoopBound(self, eventLoop: eventLoop)
         eventLoop.execute {
             me.value.serveNext()
@@ -434,7 +437,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
             write(.head(HTTPResponseHead(version: .http1_1, status: .switchingProtocols, headers: headers)))
             self.context?.flush()
             // A client must not send frames before it has this response.
-            (phase, unparsed) = (.ended, ByteBuffer())
+            phase = .ended
+            unparsed = ByteBuffer()
             action(transport.startWebSocket())
         }
     }

@@ -15,7 +15,9 @@ package final class HTTPInput {
 
     /// Makes the input of a body that has arrived as a whole.
     package init(whole body: ByteBuffer) {
-        (bytes, bytesMax, isEnded) = (body, body.readableBytes, true)
+        bytes = body
+        bytesMax = body.readableBytes
+        isEnded = true
         onCount = { _ in }
     }
 
@@ -37,7 +39,12 @@ package final class HTTPInput {
     package func take(_ length: Int) -> [UInt8] {
         let taken = bytes.readBytes(length: length) ?? []
         // An idle stream keeps no memory, and a busy one moves each byte at most once.
-        if count == 0 { bytes = ByteBuffer() } else if bytes.readerIndex > count { bytes.discardReadBytes() }
+        if count == 0 {
+            bytes = ByteBuffer()
+        } else if bytes.readerIndex > count {
+            bytes.discardReadBytes()
+        }
+
         onCount(count)
         return taken
     }

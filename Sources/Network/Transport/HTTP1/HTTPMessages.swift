@@ -27,7 +27,10 @@ package struct HTTPRequest: Sendable {
     /// True if a browser says that a page of another origin has made the request.
     package var isCrossOrigin: Bool {
         if let site = header("sec-fetch-site") { return site != "same-origin" && site != "none" }
-        return header("origin").map { $0 != (connection.isSecure ? "https://" : "http://") + host } ?? false
+        guard let origin = header("origin") else { return false }
+
+        let scheme = connection.isSecure ? "https://" : "http://"
+        return origin != scheme + host
     }
 
     /// True if the client asks to continue with a WebSocket. Source: RFC 6455, section 4.2.1.
@@ -140,8 +143,10 @@ package final class HTTPReply: @unchecked Sendable {
     }
 
     deinit {
-        if case .none = target { return }
-        let (target, hasStarted) = (LastTarget(value: target), hasStarted)
+        if case .none = self.target { return }
+
+        let target = LastTarget(value: self.target)
+        let hasStarted = self.hasStarted
         eventLoop.execute {
             guard !hasStarted else { return Self.deliver(.end, to: target.value) }
             Self.deliver(.whole(HTTPResponse(status: 500, text: "no response\n")), to: target.value)
@@ -174,7 +179,8 @@ package final class HTTPReply: @unchecked Sendable {
         guard case .http1(let handler, _) = target else { return send(refusal) }
         handler.upgrade(subprotocol: subprotocol) { [self] socket in
             guard let socket else { return send(refusal) }
-            (target, input) = (.webSocket(socket), socket.input)
+            target = .webSocket(socket)
+            input = socket.input
             action()
         }
     }

@@ -4,8 +4,8 @@ package struct HTTPQuery {
 
     package init(_ text: String) {
         pairs = text.split(separator: "&").map { part in
-            let pieces = part.split(separator: "=", maxSplits: 1).map(String.init)
-            return (pieces.first ?? "", pieces.count == 2 ? pieces[1] : nil)
+            let sides = part.split(separator: "=", maxSplits: 1).map(String.init)
+            return (sides.first ?? "", sides.count == 2 ? sides[1] : nil)
         }
     }
 

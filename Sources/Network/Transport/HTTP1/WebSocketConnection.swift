@@ -62,9 +62,15 @@ final class WebSocketConnection: ChannelInboundHandler {
         reportHeld()
     }
 
+    /// The size of a client's frame header: two bytes, the extended length if there is one, and the masking key.
+    private static func headerBytes(payloadBytes: Int) -> Int {
+        if payloadBytes <= 125 { return 6 }
+        return payloadBytes <= UInt16.max ? 8 : 14
+    }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let frame = unwrapInboundIn(data)
-        let headerBytes = frame.length <= 125 ? 6 : frame.length <= UInt16.max ? 8 : 14
+        let headerBytes = Self.headerBytes(payloadBytes: frame.length)
         undecodedBytes = max(0, undecodedBytes - headerBytes - frame.length)
 
         guard isLive else { return }
@@ -125,9 +131,8 @@ final class WebSocketConnection: ChannelInboundHandler {
         guard isLive, text.readableBytes > 0 else { return }
 
         var text = text
-        let (opcode, isLast): (WebSocketOpcode, Bool) = (
-            isWithinMessage ? .continuation : .text, text.readableBytesView.last == Self.newline
-        )
+        let opcode: WebSocketOpcode = isWithinMessage ? .continuation : .text
+        let isLast = text.readableBytesView.last == Self.newline
         if isLast { text.moveWriterIndex(to: text.writerIndex - 1) }
         isWithinMessage = !isLast
         send(opcode, text, isLast: isLast)

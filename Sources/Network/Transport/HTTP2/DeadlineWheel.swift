@@ -111,7 +111,7 @@ final class DeadlineWheel {
         let first = nowTick - span + 1
         cursor = max(cursor, nowTick)
         if span > 0 {
-            for tick in first...nowTick { visit(slot: Int(tick % UInt64(Self.slotCount)), now: now) }
+            for tick in first...nowTick { expireEntries(slot: Int(tick % UInt64(Self.slotCount)), now: now) }
         }
 
         // An entry that was added meanwhile may have set the timer, and older entries may be due before it.
@@ -120,7 +120,7 @@ final class DeadlineWheel {
 
     /// Expires the entries of `slot` that are due. Removes all of them first, because an expiry can add and remove
     /// entries.
-    private func visit(slot: Int, now: NIODeadline) {
+    private func expireEntries(slot: Int, now: NIODeadline) {
         guard earliest[slot] <= cursor else { return }
 
         earliest[slot] = .max

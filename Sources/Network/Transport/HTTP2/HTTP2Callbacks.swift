@@ -72,10 +72,10 @@ struct HTTP2Callbacks: @unchecked Sendable {
                 let header = frameHeader(frame)
                 if header.type == UInt8(NGHTTP2_GOAWAY.rawValue) { return goAwaySent(session, frame!.pointee.goaway) }
 
-                guard session.watchesEnds, header.type <= UInt8(NGHTTP2_HEADERS.rawValue),
-                    header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
-                else { return }
-                session.endSent(streamID: header.stream_id)
+                guard session.watchesEnds else { return }
+                let isDataOrHeaders = header.type <= UInt8(NGHTTP2_HEADERS.rawValue)
+                let endsStream = header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
+                if isDataOrHeaders, endsStream { session.endSent(streamID: header.stream_id) }
             }
             return 0
         }

@@ -64,21 +64,22 @@ final class RawBuffer {
 
     /// Removes all but the first `count` bytes, and frees their memory. Returns the number of removed bytes.
     func truncate(to count: Int) -> Int {
-        let forgotten = self.count - count
-        guard forgotten > 0, let base else { return 0 }
+        let removed = self.count - count
+        guard removed > 0, let base else { return 0 }
 
         let fresh = UnsafeMutableRawPointer.allocate(byteCount: count, alignment: 16)
         fresh.copyMemory(from: base + start, byteCount: count)
         replace(fresh, capacity: count)
         start = 0
         end = count
-        return forgotten
+        return removed
     }
 
     @inline(never)
     private func makeRoom(for count: Int) {
         let used = end - start
-        if let base, start > 0, capacity - used >= count, used <= capacity / 2 {
+        let fitsAfterMoving = start > 0 && capacity - used >= count && used <= capacity / 2
+        if let base, fitsAfterMoving {
             base.copyMemory(from: base + start, byteCount: used)
         } else {
             let grown = max(capacity * 2, max(used + count, 256))

@@ -17,7 +17,8 @@ final class RelayHandler: ChannelDuplexHandler {
 
         let first = try one.pipeline.syncOperations.handler(type: RelayHandler.self)
         let second = try other.pipeline.syncOperations.handler(type: RelayHandler.self)
-        (first.partner, second.partner) = (other, one)
+        first.partner = other
+        second.partner = one
 
         for (handler, channel) in [(first, one), (second, other)] {
             handler.partner?.writeAndFlush(handler.early, promise: nil)

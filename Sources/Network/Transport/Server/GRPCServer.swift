@@ -176,8 +176,8 @@ package final class GRPCServer: Sendable {
                 channel.eventLoop.makeCompletedFuture { try self.accept(channel, listener) }
             }
 
-        if case .unix = target {
-        } else {
+        let isTCP = if case .unix = target { false } else { true }
+        if isTCP {
             _ =
                 bootstrap
                 .serverChannelOption(
@@ -194,9 +194,10 @@ package final class GRPCServer: Sendable {
 
         let channel = try await Self.bind(bootstrap, to: target)
         let refused = state.withLockedValue { state in
-            if !state.isShutDown { state.listeners.append(channel) }
-            if !state.isShutDown, listener.acceptsLater { state.waitingListeners.append(channel) }
-            return state.isShutDown
+            if state.isShutDown { return true }
+            state.listeners.append(channel)
+            if listener.acceptsLater { state.waitingListeners.append(channel) }
+            return false
         }
         guard !refused, let address = channel.localAddress else {
             try? await channel.close()
@@ -267,14 +268,15 @@ package final class GRPCServer: Sendable {
 
         // First let every event loop finish its queued work, because only then is the last accepted connection counted.
         for loop in loops.values { await loop.run { $0.beginShutdown() } }
-        let end = NIODeadline.now() + gracePeriod
-        while openConnections.withLockedValue({ $0 }) > 0, NIODeadline.now() < end {
-            try? await Task.pause(for: .milliseconds(5))
-        }
+        await waitForConnectionsToClose(timeout: gracePeriod)
 
         for loop in loops.values { await loop.run { $0.endShutdown() } }
-        let hardEnd = NIODeadline.now() + .seconds(2)
-        while openConnections.withLockedValue({ $0 }) > 0, NIODeadline.now() < hardEnd {
+        await waitForConnectionsToClose(timeout: .seconds(2))
+    }
+
+    private func waitForConnectionsToClose(timeout: TimeAmount) async {
+        let deadline = NIODeadline.now() + timeout
+        while connectionCount > 0, NIODeadline.now() < deadline {
             try? await Task.pause(for: .milliseconds(5))
         }
     }

@@ -291,7 +291,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         guard !isClosing, let context else { return }
         isClosing = true
 
-        let (eventLoop, channel) = (context.eventLoop, context.channel)
+        let eventLoop = context.eventLoop
+        let channel = context.channel
         let flushed = eventLoop.makePromise(of: Void.self)
         flushed.futureResult.whenComplete { _ in
             eventLoop.scheduleTask(in: Self.lingerTime) { channel.close(promise: nil) }

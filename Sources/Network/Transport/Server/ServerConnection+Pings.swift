@@ -60,9 +60,8 @@ extension ServerConnection {
 
     private func noteProbe() {
         defer { probes.isWindowTight = false }
-        if probes.isWindowTight || probes.timer != nil || probes.prompt.take(now: now) {
-            return acknowledgePing(WindowProbes.payload)
-        }
+        let acknowledgesNow = probes.isWindowTight || probes.timer != nil || probes.prompt.take(now: now)
+        if acknowledgesNow { return acknowledgePing(WindowProbes.payload) }
 
         probes.timer = loop.eventLoop.assumeIsolated().scheduleTask(in: WindowProbes.delay) { [weak self] in
             self?.acknowledgeDelayedProbe()

@@ -101,7 +101,8 @@ extension ServerConnection {
         } else if call.isReceivingPaused || !call.inbound.isEmpty {
             hold(bytes, call)
             if !call.isReceivingPaused { deliverHeld(call) }
-            if call.isLive, !call.isReceivingPaused, !call.inbound.isEmpty { call.handler?.receivedPart() }
+            let awaitsRestOfMessage = call.isLive && !call.isReceivingPaused && !call.inbound.isEmpty
+            if awaitsRestOfMessage { call.handler?.receivedPart() }
         } else {
             let used = deliver(bytes, call)
             if call.isLive, used < bytes.count { hold(UnsafeRawBufferPointer(rebasing: bytes[used...]), call) }

@@ -147,10 +147,12 @@ final class ServerConnection: HTTP2Session {
                 lastWrite = now
                 transport.write(output)
             }
-            if count >= WindowProbes.largeWriteBytes || outboundBufferedBytes > 0 { noteTightWindow() }
+            let mayNeedLargerWindow = count >= WindowProbes.largeWriteBytes || outboundBufferedBytes > 0
+            if mayNeedLargerWindow { noteTightWindow() }
 
             tellWritable()
-            if !more, writableAgain.isEmpty, count < Self.flushBytes {
+            let isDrained = !more && writableAgain.isEmpty && count < Self.flushBytes
+            if isDrained {
                 burstBytes = 0
                 break
             }
@@ -170,20 +172,26 @@ final class ServerConnection: HTTP2Session {
             }
         }
 
+        updateStall()
+        reportHeld()
+        if isFinished { transport.closeAfterFlush() }
+    }
+
+    /// Records whether the socket is blocked, and starts the timeout when it becomes blocked.
+    @inline(__always)
+    private func updateStall() {
         if transport.isWritable {
             stalledSince = nil
             socketBytes = 0
-        } else {
-            socketBytes = transport.unsentBytes
-            if stalledSince == nil {
-                stalledSince = loop.eventLoop.now
-                stalledAge = loop.memory.age
-                transport.timersChanged()
-            }
+            return
         }
 
-        reportHeld()
-        if isFinished { transport.closeAfterFlush() }
+        socketBytes = transport.unsentBytes
+        if stalledSince == nil {
+            stalledSince = loop.eventLoop.now
+            stalledAge = loop.memory.age
+            transport.timersChanged()
+        }
     }
 
     /// Postpones further writes until the event loop has read its sockets. Otherwise a client that reads large
@@ -192,7 +200,8 @@ final class ServerConnection: HTTP2Session {
         guard !isWritingPaused else { return }
         isWritingPaused = true
         loop.work.add { [self] in
-            (isWritingPaused, burstBytes) = (false, 0)
+            isWritingPaused = false
+            burstBytes = 0
             flush()
         }
     }
@@ -207,7 +216,11 @@ final class ServerConnection: HTTP2Session {
         stalledSince = nil
         // SwiftNIO calls this repeatedly while the client reads, and runs no task in between. An immediate flush would
         // therefore delay queued tasks.
-        if loop.isReliefQueued { flushSoon() } else if !isWritingPaused { flush() }
+        if loop.isReliefQueued {
+            flushSoon()
+        } else if !isWritingPaused {
+            flush()
+        }
     }
 
     // MARK: Memory
@@ -366,9 +379,8 @@ final class ServerConnection: HTTP2Session {
             return true
         }
 
-        if isTerminated || outboundBufferedBytes >= limits.outboundBufferedBytesMax
-            || (loop.memory.isExhausted && max(reportedBytes, buffers.bytes) > Self.spareBytes)
-        {
+        let holdsScarceMemory = loop.memory.isExhausted && max(reportedBytes, buffers.bytes) > Self.spareBytes
+        if isTerminated || outboundBufferedBytes >= limits.outboundBufferedBytesMax || holdsScarceMemory {
             reset(streamID: streamID, code: .refusedStream)
             return true
         }

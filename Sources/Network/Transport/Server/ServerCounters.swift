@@ -14,10 +14,9 @@ package struct ClientVersion: Hashable, Sendable, CustomStringConvertible {
         guard text.count <= 8 else { return }
 
         for byte in text {
-            let isPlain =
-                byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9") || byte == UInt8(ascii: ".")
-                || byte == UInt8(ascii: "-") || byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z")
-            guard isPlain else {
+            let isDigit = byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9")
+            let isLowercase = byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z")
+            guard isDigit || isLowercase || byte == UInt8(ascii: ".") || byte == UInt8(ascii: "-") else {
                 word = Self.other.word
                 return
             }

@@ -7,8 +7,9 @@ extension ServerLoop {
             guard let connection = handler.http2 else { continue }
 
             for case let call as RPCCall in connection.streams where call.isLive {
-                // The request of this call is still arriving, and goes to the next dispatcher.
-                if call.method.kind == .unary, !call.messageComplete, !call.isPlainHTTP { continue }
+                // A unary call whose request is still arriving goes to the next dispatcher.
+                let isStillArriving = call.method.kind == .unary && !call.messageComplete && !call.isPlainHTTP
+                if isStillArriving { continue }
 
                 call.handler?.shuttingDown()
                 guard call.isLive, !call.isPlainHTTP else { continue }

@@ -52,9 +52,9 @@ final class ServerLoop {
     /// The responder of a listener. It is made at first use.
     func responder(listener: String) -> (any HTTPResponder)? {
         if let known = responders[listener] { return known }
-        guard let made = responderFactory(eventLoop, listener) else { return nil }
-        responders[listener] = made
-        return made
+        guard let created = responderFactory(eventLoop, listener) else { return nil }
+        responders[listener] = created
+        return created
     }
 
     func opened(_ handler: HTTPConnectionHandler) {
@@ -79,7 +79,8 @@ final class ServerLoop {
     /// Counts the end of a call whose start was counted, and reports a slow one.
     @inline(__always)
     func noteEnd(of call: RPCCall, from client: ConnectionInfo?, now: NIODeadline) {
-        let (index, duration) = (call.method.index, now - call.startedAt)
+        let index = call.method.index
+        let duration = now - call.startedAt
         counters.handled[index * RPCCode.allCases.count + call.status.code.rawValue] += 1
         if configuration.measuresHandling {
             counters.noteHandling(index, nanoseconds: (NIODeadline.now() - call.startedAt).nanoseconds)
