@@ -10,7 +10,7 @@ final class ServerConnection: HTTP2Session {
     /// If false, the connection serves only plain HTTP, and every gRPC method is unknown.
     private let isGRPCEnabled: Bool
     let responder: (any HTTPResponder)?
-    private unowned let transport: HTTPConnectionHandler
+    unowned let transport: HTTPConnectionHandler
 
     /// The call whose headers are being received. `streams` keeps it alive.
     private var headerCall: Unmanaged<RPCCall>?
@@ -47,7 +47,7 @@ final class ServerConnection: HTTP2Session {
     var controlFrames: TokenBucket
     var strikes: PingStrikes
     var probes: WindowProbes
-    private(set) var keepalive: KeepaliveTimer
+    var keepalive: KeepaliveTimer
     /// The time at which bytes were last passed to the socket.
     private(set) var lastWrite = NIODeadline.distantPast
     /// The time since which the socket is blocked; nil if it takes bytes.
@@ -294,48 +294,6 @@ final class ServerConnection: HTTP2Session {
 
     /// Call this when DATA or HEADERS were submitted.
     @inline(__always) func payloadSent() { strikes.payloadSent() }
-
-    // MARK: Timers
-
-    /// Handles the timers that are due. Returns the time of the next check.
-    func checkTimers(now: NIODeadline) -> NIODeadline {
-        self.now = now
-        var next = NIODeadline.distantFuture
-
-        switch keepalive.check(now: now) {
-        case .wait(let until): next = until
-        case .ping(let until):
-            next = until
-            ping(Self.keepalivePing)
-            flush()
-        case .close:
-            transport.closeNow()
-            return .distantFuture
-        }
-
-        if let headersSince {
-            let limit = headersSince + limits.headersTimeout
-            guard now < limit else {
-                noteRejection("slow_headers")
-                terminate(code: .enhanceYourCalm, debug: "slow_headers")
-                flush()
-                transport.closeAfterFlush()
-                return .distantFuture
-            }
-            next = min(next, limit)
-        }
-
-        if let stalledSince {
-            let limit = stalledSince + limits.writeStallTimeout
-            guard now < limit else {
-                noteRejection("the client does not read its responses")
-                transport.closeNow()
-                return .distantFuture
-            }
-            next = min(next, limit)
-        }
-        return next
-    }
 
     // MARK: Shutdown
 
