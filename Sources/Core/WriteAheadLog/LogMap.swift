@@ -80,7 +80,7 @@ struct LogMap {
 
     /// The position from which a reader finds the entry at `index`, which must be in the log. `end` is the first index
     /// that needs another call.
-    func place(of index: LogIndex) -> (sample: Sample, end: LogIndex) {
+    func position(of index: LogIndex) -> (sample: Sample, end: LogIndex) {
         let next = samples.partitionPoint { $0.index > index }
         return (samples[next - 1], next < samples.count ? samples[next].index : last.advanced(by: 1))
     }

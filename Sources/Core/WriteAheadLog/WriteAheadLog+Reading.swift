@@ -21,7 +21,7 @@ extension WriteAheadLog {
         var bytes = 0
         var next = first
         while next < end {
-            let (sample, sampleEnd) = map.place(of: next)
+            let (sample, sampleEnd) = map.position(of: next)
             guard let segment = segments.last(where: { $0.header.sequence == sample.sequence }) else {
                 invariantFailed("the index names segment \(sample.sequence), which is gone")
             }

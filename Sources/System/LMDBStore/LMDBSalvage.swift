@@ -107,8 +107,8 @@ package struct LMDBSalvage {
     /// Reads the commit that has this list of tables. Returns nil if its position cannot be read.
     private static func image(of list: [SalvagePages.Row], _ pages: SalvagePages) throws -> Image? {
         var tables: [Bytes: PageCheck.Table] = [:]
-        for row in list where row.isTable && row.place.count == PageCheck.Layout.tableBytes {
-            tables[row.key] = try pages.read(row.place).withUnsafeBytes(PageCheck.Table.init)
+        for row in list where row.isTable && row.valueRange.count == PageCheck.Layout.tableBytes {
+            tables[row.key] = try pages.read(row.valueRange).withUnsafeBytes(PageCheck.Table.init)
         }
         guard let table = tables["meta"] else { return nil }
 
@@ -117,7 +117,7 @@ package struct LMDBSalvage {
         var previous: Bytes?
         var isInGap = false
         try pages.walk(table) { row in
-            guard let row, let value = try pages.read(row.place).withValue({ try? MetaValue.decode(row.key, $0) })
+            guard let row, let value = try pages.read(row.valueRange).withValue({ try? MetaValue.decode(row.key, $0) })
             else {
                 isInGap = true
                 return
@@ -191,11 +191,11 @@ package struct LMDBSalvage {
         guard let revision = row.revision, revision.main <= summary.currentRevision, found[revision]?.place == nil
         else { return }
 
-        try pages.read(row.place).withValue { value in
+        try pages.read(row.valueRange).withValue { value in
             guard let stored = try? StoredValue.decodeUnverified(revision, value), let listed = ListedRecord(stored)
             else { return }
 
-            let range = stored.isSound ? row.place.dropFirst(StoredValue.headBytes) : nil
+            let range = stored.isSound ? row.valueRange.dropFirst(StoredValue.headBytes) : nil
             found[revision] = Record(listed: listed, place: range, checksum: stored.checksum)
         }
     }
@@ -209,7 +209,7 @@ package struct LMDBSalvage {
         var blockCount = 0
         try pages.walk(table) { row in
             guard let row, let revision = row.revision,
-                let entries = try pages.read(row.place).withUnsafeBytes({
+                let entries = try pages.read(row.valueRange).withUnsafeBytes({
                     CatalogBlock(last: revision, bytes: $0).records
                 })
             else { return }

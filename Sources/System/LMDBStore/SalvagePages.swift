@@ -10,7 +10,7 @@ struct SalvagePages {
     struct Row {
         let key: Bytes
         /// The range of the value in the file.
-        let place: Range<Int>
+        let valueRange: Range<Int>
         let isTable: Bool
 
         var revision: Revision? { key.withUnsafeBytes(RevisionKey.read) }
@@ -113,7 +113,8 @@ struct SalvagePages {
 
         guard node.valueBytes <= fileBytes - start else { return nil }
         return Row(
-            key: Bytes(copying: node.key), place: start..<start + node.valueBytes, isTable: node.flags == Layout.isTable
+            key: Bytes(copying: node.key), valueRange: start..<start + node.valueBytes,
+            isTable: node.flags == Layout.isTable
         )
     }
 }
