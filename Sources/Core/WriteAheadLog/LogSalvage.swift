@@ -15,7 +15,7 @@ package struct LogSalvage {
     /// - Parameters:
     ///   - open: opens a segment for reading.
     ///   - visit: receives the entries in the order in which they were written. An entry replaces those from its index
-    ///     on. One that is not intact has its place in the log, but any of its bytes may be wrong.
+    ///     on. A damaged entry has the expected index, but any of its other bytes may be wrong.
     /// - Throws: `.wrongVersion`, `.failed`, and `.notFound` if there is no segment.
     package init(
         in directory: String, _ fileSystem: any FileSystem, open: (String) throws(IOError) -> any File,

@@ -9,8 +9,8 @@ package import MartletPrimitives
 // does I/O only through `FileSystem`.
 //
 // Invariants: records appended before a successful `sync()` survive a crash, in order. Nothing appears in the log that
-// was not appended. A failed write or sync stops the log permanently (`failure`). A batch lies in one segment. A segment
-// is complete and synced before the next one gets its name.
+// was not appended. A failed write or sync stops the log permanently (`failure`). A batch lies in one segment.
+// A segment is complete and synced before the next one gets its name.
 //
 // FILE FORMAT, version 1. All numbers are little-endian, checksums are CRC-32C. The log is a directory of segments
 // named `SEQUENCE-FIRSTINDEX.wal`, whose sequences have no gap. `next.spare` is prepared as the next segment and holds

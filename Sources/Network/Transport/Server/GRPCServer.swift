@@ -123,7 +123,7 @@ package final class GRPCServer: Sendable {
     /// - Parameters:
     ///   - dispatcher: Makes the dispatcher of an event loop. Called once for each loop, on that loop.
     ///   - responder: Makes the responder for plain HTTP of an event loop and a listener's name. With nil, the server
-    ///     answers 404 (415 over HTTP/2).
+    ///     responds with 404 (415 over HTTP/2).
     package static func make(
         group: any EventLoopGroup, configuration: ServerConfiguration = ServerConfiguration(),
         dispatcher: @escaping @Sendable (any EventLoop) -> any RPCDispatcher,
