@@ -11,7 +11,8 @@
 /// }
 /// ```
 ///
-/// An update drops stored fields that the type does not declare. Use ``Unstructured`` to keep them.
+/// ``ObjectCollection/patch(_:namespace:preconditions:timeToLive:change:)`` keeps the stored fields that the type does
+/// not declare. The other updates drop them.
 public protocol ResourceObject: Codable, Sendable {
     /// The resource that holds the objects of this type.
     static var resource: Resource { get }
