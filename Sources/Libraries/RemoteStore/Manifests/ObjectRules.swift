@@ -40,8 +40,10 @@ enum ObjectRules {
                     continue
                 }
                 if isLabel, !isLabelValue(text) {
+                    // In a Secret, this may be a password that is indented wrongly.
+                    let shown = SecretMask.mayBeSecret(object) ? "the value" : "\"\(text)\""
                     wrong(
-                        "metadata.\(field).\(key)", "\"\(text)\" is not a label value (up to 63 letters, digits, - _ .)"
+                        "metadata.\(field).\(key)", "\(shown) is not a label value (up to 63 letters, digits, - _ .)"
                     )
                 }
             }

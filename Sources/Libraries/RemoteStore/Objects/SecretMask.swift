@@ -4,7 +4,15 @@ import MartletPrimitives
 ///
 /// It hides all fields but those known to be harmless, so that a misspelt `stringData` does not leak.
 package enum SecretMask {
-    private static let openFields: Set<String> = ["apiVersion", "kind", "metadata", "type", "immutable"]
+    private static let openFields: Set<String> = ["apiVersion", "kind", "type", "immutable"]
+    /// The fields of Kubernetes' `ObjectMeta` with a single value, and those with a list or a mapping.
+    private static let metadataScalars: Set<String> = [
+        "name", "generateName", "namespace", "selfLink", "uid", "resourceVersion", "generation", "creationTimestamp",
+        "deletionTimestamp", "deletionGracePeriodSeconds",
+    ]
+    private static let metadataCollections: Set<String> = [
+        "labels", "annotations", "ownerReferences", "finalizers", "managedFields",
+    ]
     private static let valueFields = ["data", "stringData"]
 
     /// True for a Secret, also with a wrong group or a misspelt kind, and for an object that has one among its `items`.
@@ -13,7 +21,7 @@ package enum SecretMask {
         resource.path == "secrets" || mayBeSecret(object)
     }
 
-    private static func mayBeSecret(_ object: Unstructured) -> Bool {
+    static func mayBeSecret(_ object: Unstructured) -> Bool {
         if object["stringData"] != nil { return true }
         let isCustom = Resource.group(ofAPIVersion: object.apiVersion).contains(".")
         let hasData = object["data"] != nil
@@ -33,7 +41,7 @@ package enum SecretMask {
                 for (key, inner) in members { members[key] = mask(inner, other?[key], path: path + [key]) }
                 return .object(members)
             }
-            guard let size = size(of: value, at: path.joined(separator: ".")) else { return value }
+            guard let size = size(of: value, at: path) else { return value }
             return .string(other == nil || other == value ? "(\(size))" : "(\(size), \(note))")
         }
         return mask(secret, other, path: [])
@@ -46,19 +54,27 @@ package enum SecretMask {
 
     /// What a message shows instead of a field of a Secret; nil if it may show the value.
     static func placeholder(for value: JSONValue, at field: String) -> String? {
-        guard let size = size(of: value, at: field) else { return nil }
+        let steps = field.split { $0 == "." || $0 == "[" }.map(String.init)
+        guard let size = size(of: value, at: steps) else { return nil }
         guard let members = value.object, valueFields.contains(field) else { return "(\(size))" }
         let sizes = members.sortedMembers.map { "\($0.name) \(placeholder(for: $0.value, at: field + ".") ?? "")" }
         return "{\(sizes.joined(separator: ", "))}"
     }
 
-    private static func size(of value: JSONValue, at field: String) -> String? {
-        let steps = field.split(separator: ".", maxSplits: 2).map(String.init)
-        if openFields.contains(steps.first ?? "") {
-            // Values get into the metadata by a wrong indentation, and in the copies that other tools keep.
-            let isIndented = steps.count > 1 && valueFields.contains(steps[1])
-            guard isIndented || hasCopy(value) else { return nil }
-        }
+    /// True for a field that Kubernetes defines, and that is not secret. A wrong indentation puts values into others.
+    private static func isOpen(_ value: JSONValue, at steps: [String]) -> Bool {
+        let isScalar = value.object == nil && value.array == nil
+        if steps.count == 1 { return isScalar && openFields.contains(steps[0]) }
+
+        guard steps.first == "metadata" else { return false }
+        if metadataCollections.contains(steps[1]) { return true }
+        return steps.count == 2 && isScalar && metadataScalars.contains(steps[1])
+    }
+
+    private static func size(of value: JSONValue, at steps: [String]) -> String? {
+        // Other tools keep copies of the whole Secret in its annotations.
+        if isOpen(value, at: steps), !hasCopy(value) { return nil }
+
         var count = value.string?.utf8.count ?? value.bytes.count
         if steps.first == "data", let text = value.string, let bytes = Base64.standard.decode(text.utf8) {
             count = bytes.count
