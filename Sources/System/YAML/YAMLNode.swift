@@ -39,8 +39,8 @@ package struct YAMLNode: Sendable {
     package let content: Content
     package let position: Position
 
-    /// Reads all documents of a text. A document has at most 500,000 nodes in 512 levels, with its aliases expanded. The
-    /// aliases of the whole text repeat at most 500,000 nodes and 16 MiB.
+    /// Reads all documents of a text. With its aliases expanded, a document has at most 512 levels, and each value from
+    /// the third level on at most 500,000 nodes. The aliases of the whole text repeat at most 500,000 nodes and 16 MiB.
     package static func documents(in text: String) throws(SyntaxError) -> [YAMLNode] {
         try YAMLParser(text).documents()
     }

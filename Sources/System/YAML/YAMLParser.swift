@@ -5,6 +5,8 @@ import MartletPrimitives
 final class YAMLParser {
     /// The limits count aliases as expanded, so that a small text cannot exhaust a reader's memory or stack.
     private static let nodesMax = 500_000
+    /// The level of the items of a Kubernetes List. `nodesMax` applies to each of them, so a List can be long.
+    private static let itemLevel = 3
     private static let levelsMax = 512
     private static let repeatedBytesMax = 16 << 20
     private static let tooManyFields = "the document has too many fields"
@@ -99,7 +101,9 @@ final class YAMLParser {
             if level + levelsBelow > Self.levelsMax {
                 throw .init(position: position, message: "nested deeper than \(Self.levelsMax)")
             }
-            if nodes > Self.nodesMax { throw .init(position: position, message: Self.tooManyFields) }
+            if nodes > Self.nodesMax, level >= Self.itemLevel {
+                throw .init(position: position, message: Self.tooManyFields)
+            }
             guard let child = try next(level: level + 1) else { break }
             children.append(child.root)
             nodes += child.nodes

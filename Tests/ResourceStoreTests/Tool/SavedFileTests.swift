@@ -147,7 +147,7 @@ extension ResourceStoreTests {
                     text += "\na\(level): &a\(level) [" + String(repeating: "*a\(level - 1),", count: 10) + "]"
                 }
                 #expect(try await tool.run("apply", "-f", "-", input: text).errors.contains("aliases repeat more than"))
-                #expect(try await tool.run("apply", "-f", "/dev/zero").errors.contains("is longer than 64 MiB"))
+                #expect(try await tool.run("apply", "-f", "/dev/zero").errors.contains("is longer than 256 MiB"))
                 let words = "\nput k" + String(repeating: " v", count: 300) + "\n\n\n"
                 #expect(try await tool.run("txn", input: words).errors.contains("more than 256 words"))
             }

@@ -30,7 +30,7 @@ extension ObjectStore {
             var plan = try await ApplyPlan(manifests, store: self, options: options)
             for warning in plan.warnings { report(.warning(warning)) }
             if plan.refusals.isEmpty { plan.refusals = try await plan.oversizedObjects() }
-            guard plan.refusals.isEmpty else { throw ManifestError(.refused, plan.refusals) }
+            guard plan.refusals.isEmpty else { throw manifests.error(.refused, plan.refusals) }
             if options.isDryRun {
                 if options.isAtomic, let reason = try await plan.atomicSizeRefusal() { throw plan.doesNotFit(reason) }
             } else if options.isAtomic {
@@ -52,7 +52,7 @@ extension ObjectStore {
     /// - Throws: ``ManifestError`` with all problems if an object is refused; ``ObjectStoreError`` if the store fails.
     public func diff(_ manifests: Manifests, options: ApplyOptions = ApplyOptions()) async throws -> ManifestDiff {
         let plan = try await ApplyPlan(manifests, store: self, options: options, isPreview: true)
-        guard plan.refusals.isEmpty else { throw ManifestError(.refused, plan.refusals) }
+        guard plan.refusals.isEmpty else { throw manifests.error(.refused, plan.refusals) }
         var (changes, text) = ([ObjectChange](), "")
         for step in plan.steps {
             guard let difference = plan.difference(step) else { continue }

@@ -9,13 +9,16 @@ import MartletYAML
 /// without any object is an error too.
 public struct Manifests: Sendable {
     /// The extensions of manifest files in directories.
-    private static let extensions: Set<String> = ["yaml", "yml", "json"]
-    private static let fileBytesMax = 64 << 20
+    static let extensions: Set<String> = ["yaml", "yml", "json"]
+    private static let kustomizationNames = ["kustomization.yaml", "kustomization.yml", "Kustomization"]
+    private static let fileBytesMax = 256 << 20
 
     private(set) var entries: [ManifestObject] = []
     /// A line for each key that a mapping has twice, and for each file or subdirectory that is unexpectedly not read.
     package private(set) var warnings: [String] = []
     private var problems: [String] = []
+    /// The last line of each error, if the input contains a kustomization.
+    private var kustomizeAdvice: String?
 
     /// The objects, in the order of the input.
     public var objects: [Unstructured] { entries.map(\.object) }
@@ -47,9 +50,23 @@ public struct Manifests: Sendable {
         try check(source: paths.isEmpty ? "an empty list of paths" : paths.joined(separator: ", "))
     }
 
+    /// The error for problems with these manifests.
+    func error(_ code: ManifestError.Code, _ problems: [String]) -> ManifestError {
+        ManifestError(code, problems + [kustomizeAdvice].compactMap { $0 })
+    }
+
+    private mutating func noteKustomization(_ file: String) {
+        guard kustomizeAdvice == nil, let name = file.split(separator: "/").last,
+            Self.kustomizationNames.contains(String(name))
+        else { return }
+
+        kustomizeAdvice =
+            "\(file): kustomizations are not built here. Pipe `kubectl kustomize DIRECTORY` into martletctl, with -f -"
+    }
+
     private func check(source: String) throws(ManifestError) {
-        guard problems.isEmpty else { throw ManifestError(.invalid, problems) }
-        guard !entries.isEmpty else { throw ManifestError(.invalid, ["there is no object in \(source)"]) }
+        guard problems.isEmpty else { throw error(.invalid, problems) }
+        guard !entries.isEmpty else { throw error(.invalid, ["there is no object in \(source)"]) }
     }
 
     private mutating func add(_ bytes: [UInt8], file: String) {
@@ -127,7 +144,11 @@ public struct Manifests: Sendable {
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
             throw .unreadable("\(path): no such file or directory")
         }
-        guard isDirectory else { return [path] }
+        guard isDirectory else {
+            noteKustomization(path)
+            return [path]
+        }
+
         // The listing follows no symlink, not even the path itself.
         let directory = URL(fileURLWithPath: path).resolvingSymlinksInPath().path
         guard let names = try? FileManager.default.subpathsOfDirectory(atPath: directory) else {
@@ -136,6 +157,8 @@ public struct Manifests: Sendable {
         var files: [String] = []
         for name in names.sorted() {
             let file = path.hasSuffix("/") ? path + name : "\(path)/\(name)"
+            noteKustomization(file)
+
             let ending = URL(fileURLWithPath: name).pathExtension
             if Self.extensions.contains(ending) {
                 files.append(file)
@@ -147,7 +170,7 @@ public struct Manifests: Sendable {
                 warnings.append("\(file): is a symlink to a directory, and is not read")
             }
         }
-        if files.isEmpty { throw .unreadable("\(path): no .yaml, .yml or .json file in the directory") }
+        if files.isEmpty { throw error(.unreadable, ["\(path): no .yaml, .yml or .json file in the directory"]) }
         return files
     }
 
