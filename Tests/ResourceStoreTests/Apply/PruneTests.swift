@@ -61,6 +61,46 @@ extension ResourceStoreTests {
             }
         }
 
+        @Test("an input for one namespace spares the namespaces with namesakes, and no others")
+        func siblings() async throws {
+            try await withStore(.memory) { store in
+                let staging = [
+                    Sample.object("v1", "Namespace", "staging"), Sample.map("web", in: "staging"), Sample.ox("a"),
+                ]
+                let production = [Sample.map("web", in: "production"), Sample.map("extra", in: "production")]
+                let dropped = [Sample.map("old", in: "staging"), Sample.object("v1", "Secret", "web", in: "dropped")]
+                try await store.apply(staging + production + dropped)
+
+                var options = try Self.options()
+                let report = try await store.apply(staging, options)
+                #expect(report.lines == ["configmap/old pruned", "secret/web pruned"])
+                #expect(report.warnings.count { $0.hasPrefix("namespace production is not pruned") } == 1)
+
+                let twoNamespaces = try await store.diff(Manifests(objects: staging + [kept]), options: options)
+                #expect(twoNamespaces.changes.count { $0.action == .pruned } == 2)
+
+                options.prune?.isForced = true
+                #expect(
+                    try await store.apply(staging, options).lines == ["configmap/extra pruned", "configmap/web pruned"])
+            }
+        }
+
+        @Test("an input without a match for the selector is written, but prunes nothing")
+        func foreignInput() async throws {
+            try await withStore(.memory) { store in
+                try await store.apply([kept])
+                let blog = [Sample.object("v1", "ConfigMap", "blog", labels: ["set": "b"])]
+
+                var options = try Self.options()
+                let report = try await store.apply(blog, options)
+                #expect(
+                    report.lines == ["configmap/blog created"] && report.warnings.joined().contains("prune.isForced"))
+
+                options.prune?.isForced = true
+                #expect(try await store.apply(blog, options).lines == ["configmap/kept pruned"])
+            }
+        }
+
         @Test("Namespaces and definitions go last, and only without objects", arguments: [false, true])
         func containers(isAtomic: Bool) async throws {
             try await withStore(.memory) { store in

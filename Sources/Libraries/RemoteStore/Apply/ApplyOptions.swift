@@ -34,6 +34,9 @@ public struct PruneOptions: Sendable {
     public var ignoresFinalizers = false
     /// Deletes objects that an API server stored as protobuf too. Otherwise such an object prevents all changes.
     public var allowsProtobuf = false
+    /// Prunes even if no object of the manifests matches the selector, and even in other namespaces that contain
+    /// namesakes of the manifests' objects. Otherwise those objects stay, with a warning.
+    public var isForced = false
 
     public init(selector: LabelSelector) { self.selector = selector }
 }
@@ -46,6 +49,7 @@ package struct OptionNames: Sendable {
     package var bypass = "bypassesAPIServer"
     package var ignoreFinalizers = "ignoresFinalizers"
     package var allowProtobuf = "allowsProtobuf"
+    package var forcePrune = "prune.isForced"
 
     package init() {}
 

@@ -17,7 +17,13 @@ extension ApplyPlan {
                 else { continue }
                 let namespace = resource.isNamespaced ? location.namespace ?? options.namespace ?? "default" : nil
                 let key = try store.key(resource, namespace: namespace, name: location.name)
-                let isTaken = try await store.storage.get(key).record != nil
+                let isTaken: Bool
+                do throws(ObjectStoreError) { isTaken = try await store.storage.get(key).record != nil } catch {
+                    guard error.code == .forbidden else { throw error }
+                    warnings.append(Self.forbiddenMove(from: live.key, to: key))
+                    continue
+                }
+
                 if isTaken || handled.contains(key) {
                     let rival = steps.first { $0.change.key == key }?.change.previousKey
                     refuseMove(of: live, to: key, rival: rival ?? key)
@@ -30,9 +36,18 @@ extension ApplyPlan {
                 if let move = Self.move(live, change) { steps.append(move) }
             }
             if step.live?.object.flatMap(KindDefinition.init)?.versions != definition.versions {
-                try await checkVersions(definition, manifest, skipping: Set((steps + deletions).map(\.change.key)))
+                do throws(ObjectStoreError) {
+                    try await checkVersions(definition, manifest, skipping: Set((steps + deletions).map(\.change.key)))
+                } catch {
+                    // The check only warns, so it must not require the right to read the definition's objects.
+                    guard error.code == .forbidden else { throw error }
+                }
             }
         }
+    }
+
+    static func forbiddenMove(from source: String, to key: String) -> String {
+        "\(source) belongs at \(key) by its definition. To move it, apply the definition as a user who may write both"
     }
 
     /// The step that moves an object and changes nothing else; nil if the object cannot be read.

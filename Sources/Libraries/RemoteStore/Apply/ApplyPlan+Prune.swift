@@ -26,26 +26,61 @@ extension ApplyPlan {
 
     /// The steps for all objects that the selector chooses, in order of keys. They have not passed the guards yet.
     mutating func deletions() async throws(ObjectStoreError) -> [Step] {
-        guard let selector = options.prune?.selector else { return [] }
-        if !manifests.contains(where: { selector.matches($0.object.labels) }) {
-            warnings.append("no object of the input matches the selector")
+        guard let prune = options.prune else { return [] }
+
+        let inputMatches = manifests.contains { prune.selector.matches($0.object.labels) }
+        guard inputMatches || prune.isForced else {
+            warnings.append(
+                "nothing is pruned, because no object of the input matches the selector. Check the selector and the "
+                    + "files; \(options.names.forcePrune) prunes anyway")
+            return []
         }
+
+        var siblings = prune.isForced ? nil : SiblingNamespaces(of: namespacedInput, root: store.root)
         let kept = Set(steps.compactMap { $0.live?.keyBytes } + steps.map { Array($0.change.key.utf8) })
         var found: [Step] = []
         var encrypted: [String] = []
         try await store.storage.forEach(store.root) { [self] record in
             guard !kept.contains(record.keyBytes) else { return }
+            siblings?.add(record.key)
             if let step = deletion(of: record) { found.append(step) }
             guard Encryption(record.value) != nil else { return }
             let namespace = ObjectPlacement.parts(of: record.key, root: store.root).dropLast().last
             if options.namespace == nil || options.namespace == namespace { encrypted.append(record.key) }
         }
+
         if let first = encrypted.first {
             warnings.append(
                 "the labels of encrypted objects cannot be read, so they are not pruned (use kubectl): \(first)"
                     + (encrypted.count > 1 ? " and \(encrypted.count - 1) more" : ""))
         }
-        return withoutNamesakes(found)
+
+        return withoutNamesakes(sparing(siblings?.examples ?? [:], among: found))
+    }
+
+    /// The objects that tell which namespaces the input is for.
+    private var namespacedInput: [ObjectChange] {
+        let namespaced = steps.filter { $0.change.namespace != nil }
+
+        // An object without a definition and without a namespace is in `default` only by a guess.
+        let certain = namespaced.filter { step in
+            guard let object = step.index.map({ manifests[$0].object }) else { return false }
+            return object.namespace != nil || resolver.kind(of: object).isKnown
+        }
+        return (certain.isEmpty ? namespaced : certain).map(\.change)
+    }
+
+    /// Drops the deletions in the sibling namespaces, with one warning for each namespace.
+    private mutating func sparing(_ siblings: [String: ObjectChange], among deletions: [Step]) -> [Step] {
+        let affected = Set(deletions.compactMap(\.change.namespace))
+        for (namespace, example) in siblings.sorted(by: { $0.key < $1.key }) where affected.contains(namespace) {
+            warnings.append(
+                "namespace \(namespace) is not pruned, because it may belong to another pipeline: the input is only "
+                    + "for namespace \(example.namespace ?? ""), and both contain \(example.title). "
+                    + "\(options.names.forcePrune) prunes it anyway")
+        }
+
+        return deletions.filter { step in step.change.namespace.flatMap { siblings[$0] } == nil }
     }
 
     /// Keeps the objects that a manifest with a misspelt group or kind probably means, and warns of them.

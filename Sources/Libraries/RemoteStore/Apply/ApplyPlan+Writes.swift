@@ -20,7 +20,14 @@ extension ApplyPlan {
                     continue
                 }
             }
-            if let change = try await write(step) { report(.change(change)) }
+
+            do {
+                if let change = try await write(step) { report(.change(change)) }
+            } catch let error as ObjectStoreError where error.code == .forbidden {
+                // A user may apply a definition without the right to write its objects.
+                guard step.index == nil, let source = step.change.previousKey else { throw error }
+                report(.warning(Self.forbiddenMove(from: source, to: step.change.key)))
+            }
         }
     }
 

@@ -31,6 +31,7 @@ struct ApplyPlan: Sendable {
     /// The problems of the plan, one line each. Any problem prevents all writes.
     var refusals: [String] = []
     var warnings: [String]
+    private var missingDefinitionWarnings: Set<String> = []
 
     /// Computes the change of each object. Only reads the store.
     init(
@@ -51,6 +52,9 @@ struct ApplyPlan: Sendable {
         let deletions = try await deletions()
         try await followDefinitions(sparing: deletions)
         try await add(deletions)
+
+        // The run that stored the objects has warned already, and cron mails every line on standard error.
+        if changesNothing { warnings = warnings.filter { !missingDefinitionWarnings.contains($0) } }
     }
 
     private mutating func addManifests() async throws(ObjectStoreError) {
@@ -103,7 +107,9 @@ struct ApplyPlan: Sendable {
         for batch in batches.values.sorted(by: { $0.firstIndex < $1.firstIndex }) {
             guard let remark = batch.remark, !remark.isRefusal else { continue }
             let count = batch.count > 1 ? " (\(batch.count) objects)" : ""
-            warnings.append(manifests[batch.firstIndex].problem(remark.field, remark.message + count))
+            let warning = manifests[batch.firstIndex].problem(remark.field, remark.message + count)
+            warnings.append(warning)
+            if remark.isAboutMissingDefinition { missingDefinitionWarnings.insert(warning) }
         }
     }
 
@@ -234,7 +240,7 @@ struct ApplyPlan: Sendable {
     }
 
     /// Removes the fields that the store and controllers set.
-    private static func removeServerFields(_ object: inout Unstructured) {
+    static func removeServerFields(_ object: inout Unstructured) {
         object["status"] = nil
         var metadata = object["metadata"]?.object ?? [:]
         let fields = [

@@ -26,7 +26,7 @@ public struct ObjectChange: Sendable, Hashable, CustomStringConvertible {
         return ControlCharacters.escaped(text, keepsLayout: false)
     }
 
-    var title: String { resource.title(kind: kind, name: name) }
+    package var title: String { resource.title(kind: kind, name: name) }
 }
 
 /// The result of an apply.

@@ -5,6 +5,7 @@ extension KindResolver {
         let message: String
         /// True if the object must not be stored.
         let isRefusal: Bool
+        var isAboutMissingDefinition = false
 
         static func warning(_ field: String, _ message: String) -> Remark {
             Remark(field: field, message: message, isRefusal: false)
@@ -47,10 +48,12 @@ extension KindResolver {
             ? "its scope and plural are guessed (\(scope), \(kind.resource.name))"
             : "it is stored as \(kind.resource.fullName) (\(scope))"
         let outlook = group.contains(".") ? " without one" : ""
-        return .warning(
+        var remark = Remark.warning(
             "kind",
             "\(kind.name) of \(apiVersion) is not built in and has no definition, so \(location). An API server will "
                 + "not serve it\(outlook)\(hint.map { ". Kubernetes' own " + $0 } ?? "")")
+        remark.isAboutMissingDefinition = true
+        return remark
     }
 
     private static func remark(on entry: KubernetesKinds.Entry, apiVersion: String) -> Remark? {
