@@ -428,8 +428,8 @@ let package = Package(
         tests(
             "ResourceStoreTests",
             [
-                "EmbeddedStore", "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTestSupport",
-                "RemoteStore", "ResourceStore",
+                "EmbeddedStore", "MartletClient", "MartletEtcdAPI", "MartletPrimitives", "MartletServerProcesses",
+                "MartletTestSupport", "RemoteStore", "ResourceStore",
             ]),
         // Programs as users write them: with the default settings, and only the products that they import.
         .target(name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease1"),

@@ -24,6 +24,40 @@ enum Snippets {
         return store
     }
 
+    struct Deployment: ResourceObject {
+        struct Spec: Codable {
+            var replicas: Int?
+        }
+
+        static let resource = Resource(apiVersion: "apps/v1", kind: "Deployment")
+
+        var apiVersion: String
+        var kind: String
+        var metadata: ObjectMetadata
+        var spec: Spec
+    }
+
+    static func scale(in store: ObjectStore) async throws {
+        let deployments = store.objects(of: Deployment.self)
+        try await deployments.patch("web", namespace: "shop") { $0.spec.replicas = 5 }
+        await store.close()
+    }
+
+    static func watchFromList(_ widgets: ObjectCollection<TypedCodec<Widget>>) async throws {
+        let list = try await widgets.list()
+        for try await event in widgets.watch(from: list.resourceVersion) {
+            print(event)
+        }
+    }
+
+    static func history(in store: ObjectStore) async throws {
+        let history = try await store.objects(of: Deployment.self).history("web", namespace: "shop")
+        for (index, version) in history.versions.enumerated() {
+            print(version.resourceVersion, version.action, history.changes(at: index))
+        }
+        try await store.export(to: "shop", options: ExportOptions(namespace: "shop"))
+    }
+
     static func pages(_ widgets: ObjectCollection<TypedCodec<Widget>>) async throws {
         var token: String?
         repeat {

@@ -16,10 +16,8 @@ struct Widget: ResourceObject {
 
 func growWidget(in store: ObjectStore) async throws -> Widget {
     let widgets = store.objects(of: Widget.self)
-    var widget = try await widgets.create(Widget("first", namespace: "default", size: 3))
-    widget.size = 4
-    // Fails with `conflict` after another write.
-    try await widgets.update(widget)
-    // Reads again and retries instead.
-    return try await widgets.guaranteedUpdate("first", namespace: "default") { $0.size += 1 }
+    try await widgets.create(Widget("first", namespace: "default", size: 3))
+
+    // Keeps the stored fields that `Widget` lacks, and retries after another client's write.
+    return try await widgets.patch("first", namespace: "default") { $0.size += 2 }
 }
