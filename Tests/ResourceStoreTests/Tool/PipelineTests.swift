@@ -51,6 +51,10 @@ extension ResourceStoreTests {
                     try await tool.run("diff", "-f", "-", "--prune", "-l", "!a", input: other),
                     try await tool.run("apply", "-f", "-", input: new.replacing("bmV3LXB3", with: "hunter2!")),
                     try await tool.run("revert", "secret", "db", "--to-revision", revision),
+                    try await tool.run("revert", "secret", "db", "--to-revision", revision, "--diff"),
+                    try await tool.run("resource", "history", "secret", "db"),
+                    try await tool.run("resource", "history", "secret", "db", "-w", "json"),
+                    try await tool.run("resource", "history", "secret", "db", "--compare", revision),
                     try await tool.run("delete", "secret", "db"), try await tool.run("deleted"),
                     try await tool.run("undelete", "secret", "db"),
                 ]
@@ -59,6 +63,87 @@ extension ResourceStoreTests {
                     #expect(!["hunter2", "b2xkLXB3", "bmV3LXB3"].contains { shown.contains($0) }, "\(shown)")
                 }
             }
+        }
+
+        @Test("a Secret's value stays hidden at a wrong indentation")
+        func misplacedValues() async throws {
+            try await Tool.with { tool in
+                for lines in [
+                    "  password: hunter2", "password: hunter2", "type.password: hunter2", "  labels.password: hunter2",
+                    "  generateName:\n    password: hunter2", "  labels:\n    password: hunter2!",
+                ] {
+                    let secret = "apiVersion: v1\nkind: Secret\nmetadata:\n  name: db\n" + lines
+                    let result = try await tool.run("diff", "-f", "-", input: secret)
+                    let shown = result.output + result.errors
+                    #expect(shown.contains("password") && !shown.contains("hunter2"), "\(shown)")
+                }
+            }
+        }
+
+        @Test("kubectl's flags work, or the error says what to do instead")
+        func kubectlFlags() async throws {
+            try await Tool.with { tool in
+                _ = try tool.file("app/web.yaml", Tool.deployment)
+                let app = tool.folder.path("app")
+                #expect(try await tool.output("apply", "-Rf", app, "--dry-run=client").hasSuffix("created (dry run)\n"))
+                #expect(try await tool.output("apply", "-f", app, "--dry-run=none").hasSuffix("created\n"))
+                #expect(try await tool.run("apply", "-f", app, "--recursive=false").exitStatus == 128)
+                #expect(try await !tool.run("apply", "-f", "-", input: "a: b").errors.contains("kustomize"))
+
+                _ = try tool.file("app/kustomization.yaml", "resources: [web.yaml]")
+                for flag in ["-k", "-f"] {
+                    let result = try await tool.run("apply", flag, app)
+                    #expect(result.exitStatus != 0 && result.errors.contains("`kubectl kustomize "))
+                }
+            }
+        }
+
+        @Test("a missing definition draws a warning only if something changes")
+        func quietRepetition() async throws {
+            try await withStore(.memory) { store in
+                let first = try await store.apply([Sample.ox("a")])
+                #expect(first.warnings.joined().contains("has no definition"))
+                #expect(try await store.apply([Sample.ox("a")]).warnings == [])
+            }
+        }
+
+        @Test("a user who may write only definitions can apply them")
+        func rights() async throws {
+            try await Tool.with { tool in
+                func run(_ line: String, input: String = "") async throws -> String {
+                    let words = line.split(separator: " ").map(String.init) + ["--command-timeout=60s"]
+                    let result = try await tool.run(words, input: input)
+                    #expect(result.exitStatus == 0, "\(line): \(result.errors)")
+                    return result.errors
+                }
+
+                try await tool.store.apply([Sample.ox("a")])
+                for line in [
+                    "user add root:a", "user grant-role root root", "user add ci:b", "role add ci",
+                    "user grant-role ci ci",
+                    "role grant-permission ci readwrite /registry/apiextensions.k8s.io/ --prefix", "auth enable",
+                ] { _ = try await run(line) }
+
+                let definition = YAMLWriter.text(of: Sample.definition(scope: "Cluster").fields)
+                #expect(try await run("apply -f - --user ci:b", input: definition) == "")
+
+                _ = try await run("role grant-permission ci read /registry/ --prefix --user root:a")
+                #expect(try await run("apply -f - --user ci:b", input: definition).contains("To move it"))
+            }
+        }
+
+        @Test("the limit on the fields of an object does not apply to a whole List")
+        func longList() throws {
+            let values = String(repeating: "'',", count: 170_000)
+            let items = ["a", "b", "c"].map {
+                "- {apiVersion: a.io/v1, kind: A, metadata: {name: \($0)}, a: [\(values)]}\n"
+            }
+            #expect(try Manifests(text: "kind: List\nitems:\n" + items.joined()).objects.count == 3)
+
+            let error = #expect(throws: ManifestError.self) {
+                try Manifests(text: "kind: List\nitems:\n- a: [\(values + values + values)]")
+            }
+            #expect(error?.description.contains("too many fields") == true)
         }
 
         @Test("diff exits with 1 only for a difference")
@@ -91,7 +176,8 @@ extension ResourceStoreTests {
                 #expect(try await tool.run(["diff"] + prune, input: input).exitStatus == 1)
                 #expect(try await tool.run(["apply"] + prune, input: input).errors.contains("use --force to delete"))
                 let pruned = try await tool.run(["apply", "--force"] + prune, input: input)
-                #expect(pruned.output == "configmap/a unchanged\nconfigmap/held pruned\n" && pruned.errors == "")
+                #expect(pruned.output == "configmap/a unchanged\nconfigmap/held pruned\n")
+                #expect(pruned.errors == "Note: pruning configmap/held in namespace default\n")
                 #expect(try await tool.run(["diff"] + prune, input: input).exitStatus == 0)
             }
         }

@@ -134,6 +134,11 @@ extension ServerTests {
                 try await waitForBackup(of: try await shop.put("configmaps/shop/settings", text: "wrong"), in: place)
                 try await shop.run("revert cm settings -n shop --yes \(source) --to-time", UTCTime.text(second))
                 #expect(try await shop.state() == expected)
+
+                let history = try await shop.run(
+                    "resource history cm settings -n shop --backups=\(place) --identity=\(keys.file)")
+                let actions = history.matches(of: /Revision \d+: (\w+)/).map { String($0.1) }
+                #expect(actions == ["created", "deleted", "created", "modified", "modified"], "\(history)")
             }
             folder.remove()
         }

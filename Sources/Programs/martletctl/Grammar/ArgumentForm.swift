@@ -48,7 +48,8 @@ struct ArgumentForm {
         if let objects = try ObjectForm.scan(tree, flags: flags, tool: tool) {
             (arguments, scan) = (["resource", "get"], objects)
         } else {
-            do { scan = try FlagScan(tree.arguments, flags: flags, keepsUnknown: tree.path == ["bench"]) } catch {
+            let translated = try ObjectForm.arguments(of: tree)
+            do { scan = try FlagScan(translated, flags: flags, keepsUnknown: tree.path == ["bench"]) } catch {
                 throw .failure(error.message + "\n" + tree.advice)
             }
         }

@@ -25,7 +25,8 @@ extension FlagScan {
         if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
         // Only backups know times.
         if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
-        if command == ["deleted"], value("--from") == nil, !namesEndpoint { addDefault("--backups", location, flags) }
+        let continuesInBackups = command == ["deleted"] || command == ["resource", "history"]
+        if continuesInBackups, value("--from") == nil, !namesEndpoint { addDefault("--backups", location, flags) }
         let named = words + [value("--from"), value("--backups")].compactMap { $0 }
         guard location.hasPrefix("s3://"), named.contains(location) else { return [:] }
         // A key's ID and its secret must come from the same source.

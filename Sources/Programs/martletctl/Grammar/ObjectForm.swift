@@ -24,6 +24,24 @@ enum ObjectForm {
         return scan
     }
 
+    /// The arguments of a command, with kubectl's values of `--dry-run` translated for `apply`.
+    static func arguments(of tree: CommandTree) throws(CommandError) -> [String] {
+        let command = Array(tree.path.drop { $0 == "resource" })
+        guard [["apply"], ["diff"], ["delete"]].contains(command) else { return tree.arguments }
+
+        return try tree.arguments.map { argument throws(CommandError) in
+            switch FlagScan.parts(argument) {
+            case ("--dry-run", "=client"), ("--dry-run", "=server"): return "--dry-run"
+            case ("--dry-run", "=none"): return "--dry-run=false"
+            case ("--recursive", let value), ("-R", let value):
+                let isOff = value.hasPrefix("=") && GoText.bool(String(value.dropFirst())) == false
+                if isOff { throw .badArguments("subdirectories are always read: name the files with -f instead") }
+                return argument
+            default: return argument
+            }
+        }
+    }
+
     /// The advice for words that name no key but a kind; nil for other words.
     static func advice(_ words: [String]) -> String? {
         guard let (kind, names) = try? ObjectWords.parse(words, resource: nil), KubernetesKinds.kind(named: kind) != nil

@@ -21,7 +21,7 @@ struct ApplyCommand: AsyncParsableCommand {
     @Flag(help: "Overwrite fields that others have changed since the last apply.")
     var forceConflicts = false
 
-    @Flag(help: "Print the changes, but do not write them.")
+    @Flag(help: "Print the changes, but do not write them. kubectl's --dry-run=client means the same.")
     var dryRun = false
 
     @Flag(help: "With --prune: delete objects that an API server stored as protobuf, too.")
@@ -42,13 +42,20 @@ struct ApplyCommand: AsyncParsableCommand {
         settings.isAtomic = atomic
         settings.isDryRun = dryRun
         settings.bypassesAPIServer = bypass.bypassApiServer
-        let input = try Manifests.read(manifests.filename)
-        let ending = dryRun ? " (dry run)\n" : "\n"
+        let input = try manifests.read()
+        let ending = dryRun ? " (dry run)" : ""
         try await global.store(options) { store, _ in
             _ = try await store.apply(input, options: settings) { event in
                 switch event {
                 case .warning(let warning): Output.error("Warning: " + warning)
-                case .change(let change): Output.write(text: change.description + ending)
+                case .change(let change):
+                    Output.write(text: change.description + ending + "\n")
+
+                    // Scripts read kubectl's lines on standard output, and those have no namespace.
+                    if change.action == .pruned, let namespace = change.namespace {
+                        Output.error(
+                            TerminalText.line("Note: pruning \(change.title) in namespace \(namespace)\(ending)"))
+                    }
                 }
             }
         }
@@ -65,11 +72,15 @@ struct PruningOptions: ParsableArguments {
         help: "With --prune: the labels of the objects to delete, in all namespaces unless -n is given.")
     var selector: String?
 
+    @Flag(help: "With --prune: prune even if no manifest matches --selector, or another namespace has namesakes.")
+    var forcePrune = false
+
     init() {}
 
     func parsed() throws(CommandError) -> PruneOptions? {
         guard prune else {
             if selector != nil { throw .badArguments("--selector needs --prune; all manifests are applied") }
+            if forcePrune { throw .badArguments("--force-prune needs --prune") }
             return nil
         }
         // An unset shell variable must not delete everything.
@@ -85,6 +96,7 @@ extension ApplyOptions {
     init(_ objects: ResourceOptions, _ pruning: PruningOptions, _ secrets: SecretOptions) throws(CommandError) {
         self.init(namespace: objects.namespace, prune: try pruning.parsed())
         resource = try KindResolver.resource(flag: objects.resource)
+        prune?.isForced = pruning.forcePrune
         showsSecrets = secrets.showSecrets
         names = .flags
     }

@@ -16,7 +16,7 @@ struct DiffCommand: AsyncParsableCommand {
 
     func run() async throws {
         let settings = try ApplyOptions(options, pruning, secrets)
-        let input = try Manifests.read(manifests.filename)
+        let input = try manifests.read()
         let diff = try await global.store(options) { store, _ in
             do { return try await store.diff(input, options: settings) } catch let error as ManifestError {
                 throw CommandError.invalidInput(error.description)

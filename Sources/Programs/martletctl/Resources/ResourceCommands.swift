@@ -1,6 +1,7 @@
 import ArgumentParser
 import MartletClient
 import MartletToolSupport
+import MartletUndelete
 import RemoteStore
 
 /// Commands on resource objects, which are stored under `/registry`.
@@ -13,7 +14,7 @@ struct ResourceCommand: AsyncParsableCommand {
         abstract: "Read and write Kubernetes objects under /registry",
         subcommands: [
             ResourceGetCommand.self, ApplyCommand.self, DiffCommand.self, ResourceDeleteCommand.self,
-            DescribeCommand.self, DuCommand.self, ResourceTopCommand.self,
+            DescribeCommand.self, HistoryCommand.self, ExportCommand.self, DuCommand.self, ResourceTopCommand.self,
         ],
         aliases: ["res"])
 }
@@ -56,18 +57,36 @@ extension OptionNames {
         (names.namespace, names.forceConflicts, names.atomic) = ("--namespace", "--force-conflicts", "--atomic")
         (names.bypass, names.ignoreFinalizers) = ("--bypass-api-server", "--force")
         names.allowProtobuf = "--allow-protobuf"
+        names.forcePrune = "--force-prune"
         return names
     }
 }
 
-/// The flag for manifests.
+/// The flags for manifests.
 struct ManifestOptions: ParsableArguments {
     @Option(
         name: [.customShort("f", allowingJoined: true), .long],
         help: "A file, a directory, or - for standard input; may be repeated.", completion: .file())
     var filename: [String] = []
 
+    @Flag(name: [.customShort("R"), .long], help: "Accepted as in kubectl; subdirectories are always read.")
+    var recursive = false
+
+    @Option(name: [.customShort("k", allowingJoined: true), .long], help: .hidden)
+    var kustomize: String?
+
     init() {}
+
+    func read() throws(CommandError) -> Manifests {
+        try refuseKustomize()
+        return try Manifests.read(filename)
+    }
+
+    func refuseKustomize() throws(CommandError) {
+        guard let kustomize else { return }
+        throw .badArguments(
+            "-k is not supported: pipe `kubectl kustomize \(shellWord(kustomize))` into this command, with -f -")
+    }
 }
 
 extension GlobalOptions {

@@ -42,6 +42,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        try manifests.refuseKustomize()
         guard words.isEmpty != manifests.filename.isEmpty else {
             throw CommandError.badArguments("name objects, or manifests with -f; not both")
         }

@@ -37,11 +37,18 @@ struct RecoveryOptions: ParsableArguments {
 extension ResourceOptions {
     /// The key of the one object that the words name.
     func key(named words: [String], in store: ObjectStore, _ undeletion: Undeletion) async throws -> Bytes {
+        Bytes(RawText.bytes(try await object(named: words, in: store, undeletion).key))
+    }
+
+    /// The resource and the key of the one object that the words name.
+    func object(named words: [String], in store: ObjectStore, _ undeletion: Undeletion) async throws -> (
+        resource: Resource, key: String
+    ) {
         let (kind, names) = try ObjectWords.parse(words, resource: resource)
         guard names.count == 1 else { throw CommandError.badArguments("name one object: KIND NAME") }
         let resource = try await resolve(kind, store, undeletion)
         let namespace = resource.isNamespaced ? namespace ?? "default" : nil
-        return Bytes(RawText.bytes(try store.key(resource, namespace: namespace, name: names[0])))
+        return (resource, try store.key(resource, namespace: namespace, name: names[0]))
     }
 
     /// A custom kind may have lost its definition too, so the source is asked before the kind counts as unknown.
@@ -54,12 +61,15 @@ extension ResourceOptions {
             resolver.learn(from: [Unstructured(fields: fields)])
             return resolver.knownKind(named: word)?.resource
         }
-        guard let found else {
-            throw CommandError.failure(
-                "unknown kind \"\(word)\": it is not built in, and neither the store nor \(undeletion.source.title) has "
-                    + "its definition or an object of it. Check the spelling, or use --from or --resource")
-        }
-        return found
+        if let found { return found }
+
+        // Objects that were applied without a definition are found as `resource get` finds them.
+        if let kind = try await resolver.kind(named: word, in: store), kind.source == .stored { return kind.resource }
+
+        throw CommandError.failure(
+            "unknown kind \"\(word)\": it is not built in, and neither the store nor \(undeletion.source.title) has "
+                + "its definition or an object of it. Check the spelling, write it as PLURAL.GROUP, or use --from or "
+                + "--resource")
     }
 }
 

@@ -25,6 +25,11 @@ struct RevertCommand: AsyncParsableCommand {
     @Option(help: "Write only if the object's last change has this revision, which an earlier plan has shown.")
     var ifRevision: Int64?
 
+    @Flag(help: "Show the change as a diff. Without this flag, no values are printed.")
+    var diff = false
+
+    @OptionGroup var secrets: SecretOptions
+
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -32,17 +37,30 @@ struct RevertCommand: AsyncParsableCommand {
         guard moment.toRevision != nil || moment.toTime != nil else {
             throw CommandError.badArguments("specify the version with --to-revision or --to-time")
         }
+        if secrets.showSecrets, !diff { throw CommandError.badArguments("--show-secrets needs --diff") }
         try moment.check(origin)
         let isJSON = try global.wantsJSON()
         try await recovery.run(global, objects, origin, moment) { undeletion, store, progress in
-            let key = try await objects.key(named: words, in: store, undeletion)
+            let object = try await objects.object(named: words, in: store, undeletion)
+            let key = Bytes(RawText.bytes(object.key))
             let (plan, state) = try await undeletion.planRevert(of: key, ifRevision: ifRevision)
-            if !isJSON { progress.print(Self.text(plan, state, title: undeletion.registry.title(of: key))) }
+            let difference = diff ? difference(plan, in: object.resource) : ""
+            if !isJSON {
+                progress.print(Self.text(plan, state, title: undeletion.registry.title(of: key)) + difference)
+            }
+
             let written = try await recovery.yes && plan.isNeeded ? undeletion.execute(plan) : nil
             let isKept = try await undeletion.review(plan, written: written, settle: recovery.settle)
             progress.print(
-                isJSON ? Self.json(plan, state, written, isKept: isKept) : Self.result(plan, written, isKept: isKept))
+                isJSON
+                    ? Self.json(plan, state, written, isKept: isKept, difference: difference)
+                    : Self.result(plan, written, isKept: isKept))
         }
+    }
+
+    private func difference(_ plan: RevertPlan, in resource: Resource) -> String {
+        VersionDiff(resource: resource, showsSecrets: secrets.showSecrets).text(
+            from: plan.live.value?.array, at: plan.live.revision, to: plan.old.value?.array, at: plan.old.revision)
     }
 
     private static func text(_ plan: RevertPlan, _ state: SourceState, title: String) -> String {
@@ -64,7 +82,9 @@ struct RevertCommand: AsyncParsableCommand {
                 ? "It has not been changed since.\n" : "It has been changed again since: check it with kubectl.\n")
     }
 
-    private static func json(_ plan: RevertPlan, _ state: SourceState, _ written: Int64?, isKept: Bool) -> String {
+    private static func json(
+        _ plan: RevertPlan, _ state: SourceState, _ written: Int64?, isKept: Bool, difference: String
+    ) -> String {
         var json = JSONText()
         json.object { json in
             json.field("key", plan.old.key.description)
@@ -73,6 +93,7 @@ struct RevertCommand: AsyncParsableCommand {
             json.field("oldRevision", plan.old.revision)
             json.field("currentRevision", plan.live.revision)
             json.field("differs", plan.isNeeded)
+            json.field("diff", unlessEmpty: difference)
             json.field("notes", unlessEmpty: plan.notes)
             json.field("writtenRevision", unlessZero: written ?? 0)
             json.field("changedAgain", unlessFalse: !isKept)

@@ -1,0 +1,100 @@
+import ArgumentParser
+import MartletPrimitives
+import MartletToolSupport
+import MartletUndelete
+import RemoteStore
+
+/// Writes objects as manifest files. `ObjectStore.export` does the work.
+struct ExportCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export", abstract: "Write objects into a directory, as one manifest each",
+        usage: "martletctl resource export DIRECTORY [<options>]",
+        discussion: """
+            The files lack the status and the metadata that a store assigns, so `apply` accepts them in any store. \
+            Only you can read the files with Secrets. If an object cannot be decoded, the command writes all \
+            others, names that object, and fails.
+            """)
+
+    @Argument(help: "A new or empty directory.", completion: .directory)
+    var directory: String
+
+    @Option(name: [.customShort("n", allowingJoined: true), .long], help: "Export only the objects in this namespace.")
+    var namespace: String?
+
+    @Flag(name: [.customShort("A"), .long], help: "Export all namespaces and cluster-scoped objects (the default).")
+    var allNamespaces = false
+
+    @Option(name: [.customShort("l", allowingJoined: true), .long], help: "Export only the objects with these labels.")
+    var selector: String?
+
+    // Errors about backups advise `--to-revision`, which is the flag of `restore` and `undelete`.
+    @Option(
+        name: [.long, .customLong("to-revision")],
+        help: "Export the state right after this revision, and not the newest.")
+    var rev: Int64?
+
+    @Option(help: "The prefix of all keys of objects.")
+    var storagePrefix = "/registry"
+
+    @OptionGroup var origin: OriginOptions
+    @OptionGroup var global: GlobalOptions
+
+    func run() async throws {
+        let options = try exportOptions()
+        let isJSON = try global.wantsJSON()
+        let objects = try ResourceOptions.parse(["--storage-prefix", storagePrefix])
+
+        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: nil) }) {
+            undeletion, store, progress in
+            progress.update("exporting")
+            do {
+                show(try await export(options, undeletion, store), isJSON: isJSON, progress)
+            } catch let error as IncompleteExport {
+                show(error.report, isJSON: isJSON, progress)
+                throw CommandError.failure(error.description)
+            } catch let error as ObjectStoreError where error.code == .expired {
+                throw CommandError.failure(
+                    "the store has compacted that revision: read it from backups or a snapshot, with --from and --rev")
+            }
+        }
+    }
+
+    private func exportOptions() throws(CommandError) -> ExportOptions {
+        guard namespace == nil || !allNamespaces else { throw .badArguments("-n and -A exclude each other") }
+        guard rev ?? 1 > 0 else { throw .badArguments("--rev must be at least 1") }
+        guard origin.from == nil || rev != nil else { throw .badArguments("--from needs --rev") }
+        try origin.check()
+
+        var options = ExportOptions(namespace: namespace, resourceVersion: rev.map(ResourceVersion.init(rawValue:)))
+        do { options.selector = try LabelSelector(selector ?? "") } catch { throw .badArguments(error.message) }
+        return options
+    }
+
+    private func export(_ options: ExportOptions, _ undeletion: Undeletion, _ store: ObjectStore) async throws
+        -> ExportReport
+    {
+        guard origin.from != nil, let rev else { return try await store.export(to: directory, options: options) }
+
+        var exporter = try Exporter(to: directory, root: store.root, options: options)
+        try await undeletion.forEachObject(at: rev) { key, value in
+            try exporter.add(key: String(decoding: key.array, as: UTF8.self), value: value.array)
+        }
+        return try exporter.finish(at: rev)
+    }
+
+    private func show(_ report: ExportReport, isJSON: Bool, _ progress: ProgressDisplay) {
+        for warning in report.warnings { Output.error("Warning: " + TerminalText.line(warning)) }
+
+        guard isJSON else {
+            let objects = counted(report.objectCount, "object")
+            return progress.print("Exported \(objects) at revision \(report.resourceVersion) to \(directory).\n")
+        }
+
+        var json = JSONText()
+        json.object { json in
+            json.field("revision", report.resourceVersion.rawValue)
+            json.field("objects", report.objectCount)
+        }
+        progress.print(json.text + "\n")
+    }
+}
