@@ -16,7 +16,7 @@ struct ExportCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: "A new or empty directory.", completion: .directory)
-    var directory: String
+    var directory = ""
 
     @Option(name: [.customShort("n", allowingJoined: true), .long], help: "Export only the objects in this namespace.")
     var namespace: String?
@@ -60,6 +60,7 @@ struct ExportCommand: AsyncParsableCommand {
     }
 
     private func exportOptions() throws(CommandError) -> ExportOptions {
+        guard !directory.isEmpty else { throw .badArguments("name a new or empty directory") }
         guard namespace == nil || !allNamespaces else { throw .badArguments("-n and -A exclude each other") }
         guard rev ?? 1 > 0 else { throw .badArguments("--rev must be at least 1") }
         guard origin.from == nil || rev != nil else { throw .badArguments("--from needs --rev") }
