@@ -63,7 +63,8 @@ package struct Raft: ~Copyable {
     var recovery: UInt64 = 0
     /// Makes the payload of the fence for a member that recovers.
     package var fencePayload: (MemberID) -> Bytes = { _ in Bytes() }
-    /// True if this member has applied an entry that both of the present two voters have committed. See `vouches`.
+    /// True if this member has applied a pair record of the present two voters: an entry that a leader appends only
+    /// while `isPair` is true. See `vouches`.
     package var isPairSettled = false
     /// True once this process has known a leader, and an entry that this leader has committed. See `provesNewestState`.
     var wasInStep = false
@@ -179,6 +180,8 @@ package struct RestoredState: Sendable {
     /// between `compacted` and the first of these are read from `LogStorage` when needed; it must know the term of the
     /// last of them now.
     package var entries: [Entry]
+    /// The index of the last pair record in `entries`, or zero. See `Raft.isPairSettled`.
+    package var lastPairRecord: LogIndex = .zero
 
     package init(
         hardState: HardState = HardState(), configurationState: ConfigurationState = ConfigurationState(),

@@ -84,6 +84,11 @@ package final class Replica {
         self.options = options
         let history = LogHistory(terms: terms, readBytesMax: options.logReadBytesMax)
         self.history = history
+
+        var restored = restored
+        for entry in restored.entries {
+            if case .pair? = LogRecord(entry) { restored.lastPairRecord = entry.index }
+        }
         raft = Raft(configuration: configuration, restored: restored, storage: history, random: random)
         nonces = PeerNonces(own: options.nonce, electionTicks: configuration.electionTicks)
         reads = WaitingReads(firstNumber: options.firstContext)

@@ -47,7 +47,7 @@ struct RaftLog {
             terms.append(index: entry.index, term: entry.term)
         }
         let last = memory.end.advanced(by: -1)
-        commit = max(restored.hardState.commit, restored.applied, RaftLog.provenCommit(restored.entries))
+        commit = max(restored.hardState.commit, restored.applied, RaftLog.provenCommit(restored))
         invariant(commit <= last, "restored commit index beyond the log: durable entries were lost")
         applying = restored.applied
         applied = restored.applied
@@ -55,16 +55,17 @@ struct RaftLog {
         durable = last
     }
 
-    /// Returns the index of the second-to-last membership change in the log. That change must be committed, because a
-    /// leader proposes a change only after it has applied the one before.
+    /// Returns the index of the last membership change that is followed by another change or by a pair record. That
+    /// change must be committed, because a leader appends either entry only after it has applied all earlier changes.
     ///
-    /// The commit index on disk can be older, because a torn write can keep two changes and lose the hard state behind
-    /// them. A member that campaigned with the configuration from before both could win a term that the newest quorum
-    /// gives to another member.
-    private static func provenCommit(_ entries: [Entry]) -> LogIndex {
-        entries.last(where: \.kind.changesConfiguration).flatMap { newest in
-            entries.last { $0.kind.changesConfiguration && $0.index < newest.index }?.index
-        } ?? .zero
+    /// The commit index on disk can be older, because a torn write can keep entries and lose the hard state behind
+    /// them. A member that campaigned with the configuration from before two changes could win a term that the newest
+    /// quorum gives to another member. With the configuration from before a pair, it could commit entries without its
+    /// partner, which would later vouch for a log that lacks them.
+    private static func provenCommit(_ restored: RestoredState) -> LogIndex {
+        let changes = restored.entries.filter(\.kind.changesConfiguration).map(\.index)
+        let proof = max(changes.last ?? .zero, restored.lastPairRecord)
+        return changes.last { $0 < proof } ?? .zero
     }
 
     var firstIndex: LogIndex { compacted.index.advanced(by: 1) }
