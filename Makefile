@@ -379,6 +379,8 @@ soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
 soak: server-downloads downloads shipped sanitize
 	@$(MAKE) --no-print-directory upgrade all-tests
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
+	./scripts/raft-search --guards
+	./scripts/raft-search --deep
 	$(TEST) timed --no-parallel --filter InRealTime
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
 	$(TEST) soak --filter 'ClusterSoak|MigrationSoak'

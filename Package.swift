@@ -138,6 +138,7 @@ let package = Package(
         core(
             "MartletFakes", ["CMartletPlatform", "MartletIOInterfaces", "MartletMVCC", "MartletPrimitives"],
             in: "Sources/Testing"),
+        core("MartletStateSearch", [], in: "Sources/Testing"),
         core("MartletCodecFuzzing", ["MartletPrimitives", "MartletWire"], in: "Sources/Testing"),
         core(
             "MartletSimulator",
@@ -339,7 +340,8 @@ let package = Package(
 
         tests("PrimitivesTests", ["MartletPrimitives"]),
         tests("WireTests", ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
-        tests("RaftCoreTests", ["MartletPrimitives", "MartletRaftCore"], resources: [.copy("Data")]),
+        tests(
+            "RaftCoreTests", ["MartletPrimitives", "MartletRaftCore", "MartletStateSearch"], resources: [.copy("Data")]),
         tests(
             "WriteAheadLogTests",
             ["MartletFakes", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", "MartletWriteAheadLog"]),

@@ -1,84 +1,120 @@
 import MartletPrimitives
 import MartletRaftCore
+import MartletStateSearch
 
 /// Checks the properties of figure 3 of the paper, for all members and over the whole run.
-struct SafetyChecker {
+struct SafetyChecker: Hashable {
     /// The last entry in the snapshot of the founding members.
     static let foundation = EntryID(term: Term(1), index: LogIndex(1))
 
+    private struct Commit: Hashable {
+        var entry: Entry
+        /// The term of the first member that knew of the commit.
+        var term: Term
+    }
+
     private var leaders: [Term: MemberID] = [:]
-    /// All entries that were ever committed, each with the term of the first member that knew of the commit.
-    private var committed: [(entry: Entry, term: Term)]
-    private var committedMax: LogIndex
-    var leadersCount: Int { leaders.count }
+    /// All entries that were ever committed.
+    private var committed: [Commit] = []
     /// The last index that any member has applied. A client may know its result.
     var appliedMax: LogIndex = .zero
 
+    var committedMax: LogIndex { committed.last?.entry.index ?? .zero }
+    var leadersCount: Int { leaders.count }
+
     /// - Parameter foundation: the entry before the founding members' logs; `.zero` for members without a snapshot.
     init(foundation: EntryID = SafetyChecker.foundation) {
-        committed =
-            foundation == .zero
-            ? [] : [(Entry(term: foundation.term, index: foundation.index), foundation.term)]
-        committedMax = foundation.index
+        if foundation != .zero {
+            committed = [Commit(entry: Entry(term: foundation.term, index: foundation.index), term: foundation.term)]
+        }
     }
 
+    /// Checks a member after one call of its `Raft`, and stops the process at a violation.
     mutating func check(_ node: TestNode, among nodes: [TestNode], _ label: String) {
         guard node.isUp else { return }
-        checkLeader(node, label)
-        checkCommit(node, nodes, label)
-        checkApplied(node, label)
+
+        do {
+            if leaders[node.raft.term] != node.id { try checkLeader(node) }
+            try checkQuorumOfNewCommits(node, nodes)
+            try recordCommits(node, nodes)
+            try checkApplied(node)
+        } catch {
+            invariantFailed("\(error): \(label)")
+        }
+
+        node.applied = []
+        appliedMax = max(appliedMax, node.image.last.index)
+    }
+
+    /// Checks all members without changing them. It does not count a quorum's disks, because an acknowledgement stays
+    /// valid if its sender loses its log afterwards.
+    mutating func checkAll(_ nodes: [TestNode]) throws(Violation) {
+        for node in nodes { try recordCommits(node, nodes) }
+
+        for node in nodes {
+            try checkLeader(node)
+            try checkApplied(node)
+        }
+    }
+
+    /// Checks that each committed entry is still on some disk.
+    func checkNothingIsLost(_ nodes: [TestNode]) throws(Violation) {
+        for entry in committed.map(\.entry) {
+            let isStored = nodes.contains {
+                entry.index <= $0.disk.compacted.index || $0.disk.entry(at: entry.index) == entry
+            }
+            try require(isStored, "the committed entry \(entry.index) is lost")
+        }
     }
 
     /// Checks election safety: each term has at most one leader. Also checks leader completeness: the leader has all
     /// entries that earlier terms have committed.
-    private mutating func checkLeader(_ node: TestNode, _ label: String) {
+    private mutating func checkLeader(_ node: TestNode) throws(Violation) {
         guard node.raft.role == .leader else { return }
+
         let term = node.raft.term
-        if let known = leaders[term] {
-            invariant(known == node.id, "two leaders in term \(term): \(label)")
-            return
-        }
+        try require(leaders[term, default: node.id] == node.id, "two leaders in term \(term)")
         leaders[term] = node.id
-        for (entry, commitTerm) in committed where commitTerm < term && entry.index >= node.raft.firstIndex {
-            invariant(
-                node.raft.logTerm(at: entry.index) == entry.term, "leader lacks \(entry.index): \(label)")
+
+        for commit in committed where commit.term < term && commit.entry.index >= node.raft.firstIndex {
+            let entry = commit.entry
+            try require(
+                node.raft.logTerm(at: entry.index) == entry.term, "a leader lacks the committed entry \(entry.index)")
         }
     }
 
     /// Checks that a quorum had a committed entry on disk before any member considered it committed.
-    private mutating func checkCommit(_ node: TestNode, _ nodes: [TestNode], _ label: String) {
-        let commit = node.raft.commit
-        if commit <= committedMax { return }
-        let voters = JointQuorum(
-            incoming: MajorityQuorum(node.raft.configurationState.voters),
-            outgoing: MajorityQuorum(node.raft.configurationState.votersOutgoing))
+    private func checkQuorumOfNewCommits(_ node: TestNode, _ nodes: [TestNode]) throws(Violation) {
         var index = committedMax.advanced(by: 1)
-        while index <= commit {
+        while index <= node.raft.commit {
             let term = node.raft.logTerm(at: index)
-            let result = voters.result { member in
+            let result = MemberConfiguration(node.raft.configurationState).voters.result { member in
                 let disk = nodes[Int(member.rawValue) - 1].disk
                 return index <= disk.compacted.index || disk.entry(at: index)?.term == term
             }
-            invariant(result == .won, "\(index) committed without a quorum's disks: \(label)")
-            let holder = nodes.first { $0.disk.entry(at: index)?.term == term }
-            guard let entry = holder?.disk.entry(at: index) else {
-                invariantFailed("\(index) is committed and nowhere durable: \(label)")
-            }
-            committed.append((entry, node.raft.term))
+            try require(result == .won, "entry \(index) is committed without a quorum's disks")
             index = index.advanced(by: 1)
         }
-        committedMax = commit
+    }
+
+    private mutating func recordCommits(_ node: TestNode, _ nodes: [TestNode]) throws(Violation) {
+        while committedMax < node.raft.commit {
+            let index = committedMax.advanced(by: 1)
+            let term = node.raft.logTerm(at: index)
+            guard let entry = nodes.compactMap({ $0.disk.entry(at: index) }).first(where: { $0.term == term }) else {
+                throw Violation(description: "entry \(index) is committed and nowhere durable")
+            }
+            committed.append(Commit(entry: entry, term: node.raft.term))
+        }
     }
 
     /// Checks state machine safety: all members apply the same entry at each index, and only committed entries.
-    private mutating func checkApplied(_ node: TestNode, _ label: String) {
+    private func checkApplied(_ node: TestNode) throws(Violation) {
         for entry in node.applied {
-            invariant(entry.index <= committedMax, "applied before it was committed: \(label)")
+            try require(entry.index <= committedMax, "entry \(entry.index) is applied before it is committed")
             let known = committed[Int(entry.index.rawValue) - 1].entry
-            invariant(known == entry, "different entries applied at \(entry.index): \(label)")
+            try require(known == entry, "different entries are applied at index \(entry.index)")
         }
-        node.applied = []
-        appliedMax = max(appliedMax, node.image.last.index)
     }
 
     /// The payloads that a member must have applied up to `index`.
@@ -87,19 +123,34 @@ struct SafetyChecker {
             .filter { !$0.kind.changesConfiguration && !$0.payload.isEmpty }.map(\.payload)
     }
 
-    /// Checks log matching: two logs with the same term at an index are equal up to that index.
+    /// Checks log matching, and stops the process at a violation.
     static func checkLogMatching(_ nodes: [TestNode], _ label: String) {
+        do { try checkLogMatching(nodes) } catch { invariantFailed("\(error): \(label)") }
+    }
+
+    /// Checks log matching: two logs with the same term at an index are equal up to that index.
+    static func checkLogMatching(_ nodes: [TestNode]) throws(Violation) {
         for a in nodes {
             for b in nodes where a.id < b.id {
                 var index = min(a.raft.lastIndex, b.raft.lastIndex)
                 var mustMatch = false
                 while index >= max(a.raft.firstIndex, b.raft.firstIndex) {
                     let same = a.raft.logTerm(at: index) == b.raft.logTerm(at: index)
-                    invariant(same || !mustMatch, "logs match at an index and differ before it: \(label)")
+                    try require(same || !mustMatch, "logs match at an index and differ before it")
                     mustMatch = mustMatch || same
                     index = index.advanced(by: -1)
+                }
+
+                for entry in a.disk.entries {
+                    guard let other = b.disk.entry(at: entry.index), other.term == entry.term else { continue }
+                    try require(
+                        other == entry, "two different entries have term \(entry.term) and index \(entry.index)")
                 }
             }
         }
     }
+}
+
+private func require(_ condition: Bool, _ description: @autoclosure () -> String) throws(Violation) {
+    if !condition { throw Violation(description: description()) }
 }

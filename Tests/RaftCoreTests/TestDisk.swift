@@ -11,6 +11,9 @@ struct Image: Equatable {
 
 /// The data of one member that survive a crash: the hard state, the log, and the last persisted image.
 final class TestDisk: LogStorage {
+    /// The payload that stands for a pair record.
+    static let pairRecord: Bytes = "pair"
+
     var hardState = HardState()
     /// The log on disk. It starts after `compacted`.
     var entries: [Entry] = []
@@ -59,10 +62,12 @@ final class TestDisk: LogStorage {
 
     /// The state that a restart reads from the disk. Unless `keepAll` is set, older entries are left to `LogStorage`.
     func restored(keepAll: Bool) -> RestoredState {
-        RestoredState(
+        var state = RestoredState(
             hardState: hardState, configurationState: image.configuration, compacted: compacted,
             applied: image.last.index,
             entries: keepAll ? entries : entries.filter { $0.index > image.last.index })
+        state.lastPairRecord = state.entries.last { $0.payload == TestDisk.pairRecord }?.index ?? .zero
+        return state
     }
 
     func term(at index: LogIndex) throws(LogStorageError) -> Term {

@@ -50,6 +50,12 @@ final class TestNode {
         applied = []
     }
 
+    /// Stops the member during its oldest write, of which the entries reach the disk and the hard state does not.
+    func crashWithTornWrite() {
+        if !writing.isEmpty { writing[0].hardState = nil }
+        crash(survivors: 1)
+    }
+
     func restart(keepAll: Bool, seed: UInt64) {
         raft = Raft(
             configuration: options, restored: disk.restored(keepAll: keepAll), storage: disk,

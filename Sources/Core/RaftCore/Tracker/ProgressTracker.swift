@@ -7,7 +7,7 @@ package struct ProgressTracker: Sendable {
     package internal(set) var configuration = MemberConfiguration()
     package internal(set) var progress = ProgressMap()
     /// Each member's first answer in this campaign, in order of arrival.
-    private var votes: [(member: MemberID, granted: Bool)] = []
+    private(set) var votes: [(member: MemberID, granted: Bool)] = []
 
     package init(inflightMessagesMax: Int, inflightBytesMax: Int) {
         self.inflightMessagesMax = inflightMessagesMax
