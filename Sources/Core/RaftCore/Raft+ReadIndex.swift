@@ -13,8 +13,8 @@ extension Raft {
             return
         }
         if leader == .none { throw .noLeader }
-        let question = Entry(term: .zero, index: .zero, payload: ReadQueue.encode(context))
-        var request = Message(type: .readIndex, to: leader, entries: [question])
+        let entry = Entry(term: .zero, index: .zero, payload: ReadQueue.encode(context))
+        var request = Message(type: .readIndex, to: leader, entries: [entry])
         request.readerTerm = term
         send(request)
     }
@@ -28,9 +28,9 @@ extension Raft {
 
     /// A follower asks after its reads have begun, so a question that names this term proves as much as the answer to a
     /// round. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
-    private func confirmsLeadership(_ question: Message) -> Bool {
-        question.readerTerm == term && question.recovery == 0 && hasCommittedInTerm
-            && tracker.isQuorum(id, question.from, commit: log.commit)
+    private func confirmsLeadership(_ request: Message) -> Bool {
+        request.readerTerm == term && request.recovery == 0 && hasCommittedInTerm
+            && tracker.isQuorum(id, request.from, commit: log.commit)
     }
 
     mutating func handleReadIndexResponse(_ message: Message) throws(RaftError) {
@@ -78,8 +78,8 @@ extension Raft {
         switch origin {
         case .local(let context): readStates.append(ReadState(context: context, index: index))
         case .remote(let member, let context):
-            let answer = Entry(term: .zero, index: .zero, payload: context)
-            send(Message(type: .readIndexResponse, to: member, index: index, entries: [answer]))
+            let entry = Entry(term: .zero, index: .zero, payload: context)
+            send(Message(type: .readIndexResponse, to: member, index: index, entries: [entry]))
         }
     }
 }

@@ -66,18 +66,18 @@ extension Raft {
     }
 
     /// Sets a fence for a member that has begun to recover.
-    mutating func noteRecovery(_ answer: Message, position: Int) {
+    mutating func noteRecovery(_ response: Message, position: Int) {
         let known = tracker.progress[at: position]
-        guard answer.recovery != 0 else { return }
-        if answer.recovery != known.recovery {
+        guard response.recovery != 0 else { return }
+        if response.recovery != known.recovery {
             let fence = log.lastIndex.advanced(by: 1)
             tracker.progress[at: position] = tracker.makeProgress(next: fence, isLearner: known.isLearner)
-            tracker.progress[at: position].recovery = answer.recovery
+            tracker.progress[at: position].recovery = response.recovery
             tracker.progress[at: position].fence = fence
             tracker.progress[at: position].isVouchedFor = vouches
-            if transferTarget == answer.from, !isAbdicating { transferTarget = .none }
-            appendOwn([Entry(term: term, index: fence, payload: fencePayload(answer.from))])
-        } else if answer.reject, answer.index <= known.match, known.match < known.fence {
+            if transferTarget == response.from, !isAbdicating { transferTarget = .none }
+            appendOwn([Entry(term: term, index: fence, payload: fencePayload(response.from))])
+        } else if response.reject, response.index <= known.match, known.match < known.fence {
             // An acknowledgement of the earlier process has arrived late.
             tracker.progress[at: position].match = .zero
             tracker.progress[at: position].sentCommit = .zero
