@@ -2,7 +2,8 @@ import MartletPrimitives
 import MartletRaftCore
 import Testing
 
-/// Fixed histories for what the exhaustive search has found. `PreparedCluster` checks safety after each of their events.
+/// Fixed histories for what the exhaustive search has found. `PreparedCluster` checks safety after each of their
+/// events.
 @Suite struct SearchFindingsTests {
     /// If member 2 campaigned among three voters, it would commit an entry with the removed member 3. Member 1 would
     /// later vouch for a log without that entry.

@@ -80,7 +80,8 @@ package final class Search {
     package var stateCount: Int { known.count }
 
     /// - Parameters:
-    ///   - states: the first state of each member, of which there are at most seven. The first observations are number 0.
+    ///   - states: the first state of each member, of which there are at most seven. The first observations are number
+    ///     0.
     ///   - events: the events that are possible at first.
     package init(_ model: any SearchModel, states: [Int], events: [Int], reduction: Reduction) {
         self.model = model
@@ -188,7 +189,8 @@ package final class Search {
         other.isSubset(of: one) && (reduction != .off || one.isSubset(of: other))
     }
 
-    /// Returns the possible events without the spent messages. No message is spent while its receiver may still restart.
+    /// Returns the possible events without the spent messages. No message is spent while its receiver may still
+    /// restart.
     private func comparedEvents(of state: State) -> EventSet {
         var events = state.possible
         guard reduction == .spentMessages else { return events }
