@@ -2,7 +2,7 @@ package import MartletPrimitives
 
 /// Lets a leader give up leadership, and sets the timer of the first election.
 extension Raft {
-    /// The best successor of this leader: the other voter that answers and has most of the log. A reserve is the
+    /// The best successor of this leader: the other voter that responds and has most of the log. A reserve is the
     /// last choice. `.none` without another voter, and on a member that does not lead.
     package func transferCandidate(where isEligible: (MemberID, Progress) -> Bool = { _, _ in true }) -> MemberID {
         guard role == .leader else { return .none }
@@ -21,7 +21,7 @@ extension Raft {
         return voters.max { rank($0.member, $0.progress) < rank($1.member, $1.progress) }?.member ?? .none
     }
 
-    /// Gives up leadership, for example because the disk does not answer. Transfers it to the best successor. When no
+    /// Gives up leadership, for example because the disk does not respond. Transfers it to the best successor. When no
     /// election follows within an election timeout, this leader steps down. No effect on a follower and on the only
     /// voter. May be repeated.
     package mutating func abdicate() {

@@ -190,7 +190,7 @@ extension Raft {
             electionElapsedTicks = 0
             vote = message.from
         }
-        // The answer to a pre-vote has the term of the request. The candidate would drop an older one.
+        // The response to a pre-vote has the term of the request. The candidate would drop an older one.
         sendVote(response, to: message.from, term: message.term, reject: false)
     }
 
@@ -200,7 +200,7 @@ extension Raft {
         send(response)
     }
 
-    /// Refuses a vote. The answer has this member's commit index: see `learnCommit(fromRefusal:)`.
+    /// Refuses a vote. The response has this member's commit index: see `learnCommit(fromRefusal:)`.
     mutating func refuseVote(_ response: MessageType, to candidate: MemberID) {
         sendVote(response, to: candidate, term: term, reject: true)
     }

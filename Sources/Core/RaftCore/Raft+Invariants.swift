@@ -9,31 +9,31 @@ extension Raft {
     package func checkInvariants() {
         invariant(log.terms.isConsistent, "term runs are inconsistent")
         invariant(log.terms.first <= log.memory.first, "entries in memory whose terms are unknown")
-        invariant(log.terms.end == log.memory.end, "terms and entries end apart")
+        invariant(log.terms.end == log.memory.end, "the terms and the entries end at different indexes")
         invariant(log.memory.first > log.compacted.index, "compacted entries in memory")
-        invariant(log.compacted.index <= log.applied, "compacted beyond applied")
+        invariant(log.compacted.index <= log.applied, "the log is compacted beyond the applied index")
         invariant(log.memory.first <= log.applied.advanced(by: 1), "unapplied entries are not in memory")
-        invariant(log.applied <= log.applying, "applied beyond applying")
-        invariant(log.applying <= log.commit, "applying beyond commit")
+        invariant(log.applied <= log.applying, "entries are applied that were not handed out")
+        invariant(log.applying <= log.commit, "uncommitted entries are being applied")
         invariant(log.applying <= log.durable, "entries applied that are not durable")
-        invariant(log.durable <= log.appended, "durable beyond appended")
+        invariant(log.durable <= log.appended, "entries are durable that were not appended")
         invariant(log.appended <= log.lastIndex, "appended beyond the log")
         invariant(log.commit <= log.lastIndex, "commit beyond the log")
         invariant(log.flights.last <= log.appended, "more in flight than was appended")
-        invariant(log.last.term <= term, "log beyond the term")
+        invariant(log.last.term <= term, "the last entry has a later term than the member")
         invariant(configurationState.isConsistent, "membership is inconsistent")
         invariant(electors.isEmpty || vote == id && leader == .none, "votes are counted outside an election")
         invariant(!isRecovering || role == .follower, "a member campaigns while it recovers")
         switch role {
         case .leader: checkLeaderInvariants()
-        case .candidate: invariant(vote == id && leader == .none, "a candidate follows somebody")
-        case .preCandidate: invariant(leader == .none, "a pre-candidate follows somebody")
+        case .candidate: invariant(vote == id && leader == .none, "a candidate follows another member")
+        case .preCandidate: invariant(leader == .none, "a pre-candidate follows another member")
         case .follower: invariant(leader != id, "a follower follows itself")
         }
     }
 
     private func checkLeaderInvariants() {
-        invariant(leader == id, "a leader follows somebody")
+        invariant(leader == id, "a leader follows another member")
         invariant(log.last.term == term, "a leader's log does not end in its term")
         let tail = log.payloadBytes(after: log.commit, through: log.lastIndex)
         invariant(tail == uncommittedBytes, "uncommitted bytes are miscounted")
@@ -42,7 +42,7 @@ extension Raft {
             invariant(progress.sentCommit < progress.next, "progress of \(member): commit sent beyond entries")
             invariant(progress.next <= log.lastIndex.advanced(by: 1), "progress of \(member): next beyond the log")
         }
-        invariant(isVoter, "a member that is no voter leads")
+        invariant(isVoter, "the leader is not a voter")
     }
 }
 

@@ -2,10 +2,10 @@ import MartletPrimitives
 
 /// Linearizable reads without log entries. Source: the thesis, section 6.4.
 extension Raft {
-    /// Asks for a read index: a read is linearizable once the state machine has applied that index. The answer comes in
-    /// `Ready.readStates`, or in `Ready.abortedReads` when this member loses leadership. A follower asks the leader.
-    /// The request and its answer can be lost or repeated, so the caller asks again after a while, and ignores contexts
-    /// that it does not wait for.
+    /// Asks for a read index: a read is linearizable once the state machine has applied that index. The response comes
+    /// in `Ready.readStates`, or in `Ready.abortedReads` when this member loses leadership. A follower asks the leader.
+    /// The request and its response can be lost or repeated, so the caller asks again after a while, and ignores
+    /// contexts that it does not wait for.
     package mutating func readIndex(context: UInt64) throws(ReadIndexError) {
         if role == .leader {
             if reads.count >= configuration.pendingReadsMax { throw .tooManyPending }
@@ -26,8 +26,8 @@ extension Raft {
         if confirmsLeadership(message) { respond(origin, index: log.commit) } else { reads.add(origin) }
     }
 
-    /// A follower asks after its reads have begun, so a question that names this term proves as much as the answer to a
-    /// round. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
+    /// A follower asks after its reads have begun, so a request that names this term proves as much as the response to
+    /// a round. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
     private func confirmsLeadership(_ request: Message) -> Bool {
         request.readerTerm == term && request.recovery == 0 && hasCommittedInTerm
             && tracker.isQuorum(id, request.from, commit: log.commit)
@@ -40,7 +40,8 @@ extension Raft {
         readStates.append(ReadState(context: context, index: message.index))
     }
 
-    /// Until an entry of this term is committed, an earlier leader may have acknowledged entries after the commit index.
+    /// Until an entry of this term is committed, an earlier leader may have acknowledged entries after the commit
+    /// index.
     private var hasCommittedInTerm: Bool { log.matches(EntryID(term: term, index: log.commit)) }
 
     var canStartReadRound: Bool { role == .leader && reads.canStartRound && hasCommittedInTerm }
@@ -66,7 +67,7 @@ extension Raft {
         confirmReads()
     }
 
-    /// Answers the reads of all rounds that a quorum has confirmed.
+    /// Responds to the reads of all rounds that a quorum has confirmed.
     mutating func confirmReads() {
         if !reads.hasRounds { return }
         for (origin, index) in reads.confirm(through: tracker.confirmedReadRound(commit: log.commit)) {

@@ -105,10 +105,10 @@ extension Raft {
         message.from = id
         message.bootstrap = bootstrap
         message.recovery = role == .leader ? tracker.progress[message.to]?.recovery ?? 0 : recovery
-        invariant(message.to != id && message.to != .none, "message to nobody or to itself")
+        invariant(message.to != id && message.to != .none, "a message has no receiver, or is addressed to its sender")
         switch message.type {
         case .readIndex: break
-        case .preVote, .preVoteResponse: invariant(message.term != .zero, "vote messages name their term")
+        case .preVote, .preVoteResponse: invariant(message.term != .zero, "a pre-vote message has no term")
         default: message.term = term
         }
         let isPromise: Bool =

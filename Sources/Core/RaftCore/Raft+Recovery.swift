@@ -2,12 +2,13 @@ package import MartletPrimitives
 
 /// Brings back a member that has lost its log, and with it its votes and acknowledgements.
 ///
-/// Such a member follows, but does not vote. The leader counts none of its answers, and appends an entry: the
-/// fence. The recovery is complete when the other members have committed the fence and the member has stored it. Its log
-/// then has everything that it had acknowledged and that can still be committed. No campaign from before the loss can
-/// win with a forgotten vote either, because a quorum has an entry that the candidate lacks.
+/// Such a member follows, but does not vote. The leader counts none of its responses, and appends an entry: the
+/// fence. The recovery is complete when the other members have committed the fence and the member has stored it. Its
+/// log then has everything that it had acknowledged and that can still be committed. No campaign from before the loss
+/// can win with a forgotten vote either, because a quorum has an entry that the candidate lacks.
 ///
-/// Of two voters, the other one is no quorum. But it has every committed entry, so it `vouches` for the member that recovers.
+/// Of two voters, the other one is no quorum. But it has every committed entry, so it `vouches` for the member that
+/// recovers.
 ///
 /// Sources: B. Liskov and J. Cowling, "Viewstamped Replication Revisited", 2012, section 4.3; R. Alagappan et al.,
 /// "Protocol-Aware Recovery for Consensus-Based Storage", 2018.
@@ -35,11 +36,11 @@ extension Raft {
             && !log.hasUnappliedChanges(through: log.lastIndex)
     }
 
-    /// True if the other voter may vote for this member, and count for it, while it recovers. Every quorum includes this
-    /// member, so it has each committed entry, and no term can have had a leader without its vote.
+    /// True if the other voter may vote for this member, and count for it, while it recovers. Every quorum includes
+    /// this member, so it has each committed entry, and no term can have had a leader without its vote.
     ///
-    /// Two voters in this member's configuration do not prove that. A change counts from its application, and until then
-    /// the other member may have committed entries alone, or with a third. Hence `isPairSettled`.
+    /// Two voters in this member's configuration do not prove that. A change counts from its application, and until
+    /// then the other member may have committed entries alone, or with a third. Hence `isPairSettled`.
     var vouches: Bool { isPairSettled && !isRecovering && isPair }
 
     /// Records that this process has worked together with a quorum.
@@ -49,9 +50,9 @@ extension Raft {
 
     /// Returns whether a member that recovers may vote for this candidate.
     ///
-    /// A member with an empty disk does not know whether it went on alone, by `--force-new-cluster`, while the candidate
-    /// was switched off. The candidate would vouch for its old data all the same. So it must have been running since the
-    /// two were last in step, which it says by naming its commit index.
+    /// A member with an empty disk does not know whether it went on alone, by `--force-new-cluster`, while the
+    /// candidate was switched off. The candidate would vouch for its old data all the same. So it must have been
+    /// running since the two were last in step, which it says by naming its commit index.
     func provesNewestState(_ request: Message) -> Bool {
         request.context == Message.vouchContext && (!wasEmpty || request.commit > .zero)
     }
@@ -86,7 +87,7 @@ extension Raft {
 }
 
 extension Progress {
-    /// False while the member recovers: its answers are then part of no quorum, unless it `isVouchedFor`.
+    /// False while the member recovers: its responses are then part of no quorum, unless it `isVouchedFor`.
     package func counts(commit: LogIndex) -> Bool { min(match, commit) >= fence }
 }
 

@@ -65,7 +65,7 @@ extension Raft {
         } catch {
             return false
         }
-        // An empty append after a heartbeat's answer searches for lost messages, so it needs an answer.
+        // An empty append after a heartbeat's response searches for lost messages, so it needs a response.
         let isNotice =
             configuration.sendsCommitNotices && entries.isEmpty && progress.state == .replicate && progress.probesPaused
         var append = Message(
@@ -85,7 +85,7 @@ extension Raft {
         guard tracker.progress[at: position].recentlyActive, let snapshot = try? log.storage.snapshot(),
             snapshot.index >= log.compacted.index
         else { return false }
-        invariant(snapshot.index <= log.commit, "a snapshot of what is not committed is offered")
+        invariant(snapshot.index <= log.commit, "the offered snapshot contains uncommitted entries")
         tracker.progress[at: position].becomeSnapshot(index: snapshot.index)
         send(Message(type: .snapshot, to: tracker.progress.members[position], snapshot: snapshot))
         return true
@@ -159,14 +159,14 @@ extension Raft {
     }
 
     /// Notes that sending the snapshot to `member` has ended. Must be called for every snapshot message, also after a
-    /// failure. Until then the member gets no appends, unless it answers by itself.
+    /// failure. Until then the member gets no appends, unless it responds by itself.
     package mutating func reportSnapshot(to member: MemberID, succeeded: Bool) {
         guard role == .leader, let position = tracker.progress.position(of: member),
             tracker.progress[at: position].state == .snapshot
         else { return }
         if !succeeded { tracker.progress[at: position].pendingSnapshot = .zero }
         tracker.progress[at: position].becomeProbe()
-        // Probing resumes with the member's answer after a success, or with the next heartbeat after a failure.
+        // Probing resumes with the member's response after a success, or with the next heartbeat after a failure.
         tracker.progress[at: position].probesPaused = true
     }
 
@@ -221,9 +221,9 @@ extension Raft {
         send(Message(type: .heartbeatResponse, to: message.from, context: message.context))
     }
 
-    /// Answers the offer of a snapshot. An image is installed by a restart, so the offer of one that this member needs
-    /// only shows that its sender leads. Otherwise the answer tells the leader how much this member has. Source: the
-    /// paper, section 7.
+    /// Responds to the offer of a snapshot. An image is installed by a restart, so the offer of one that this member
+    /// needs only shows that its sender leads. Otherwise the response tells the leader how much this member has.
+    /// Source: the paper, section 7.
     mutating func handleSnapshot(_ message: Message) throws(RaftError) {
         guard let snapshot = message.snapshot else { throw .malformed(.snapshot) }
         if snapshot.index > log.commit { return send(Message(type: .heartbeatResponse, to: message.from)) }

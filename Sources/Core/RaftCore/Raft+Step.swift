@@ -156,7 +156,7 @@ extension Raft {
         case .preVote:
             refuseVote(.preVoteResponse, to: message.from)
         case .vote:
-            // As in the paper's figure 2; etcd does not answer. Without pre-votes two voters could otherwise wait for
+            // As in the paper's figure 2; etcd does not respond. Without pre-votes two voters could otherwise wait for
             // ever: one campaigns at ever higher terms and cannot win, and the other could win and never hears of those
             // terms.
             refuseVote(.voteResponse, to: message.from)

@@ -14,6 +14,7 @@
 //
 // Sources: D. Ongaro and J. Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014
 // ("the paper"); D. Ongaro, "Consensus: Bridging Theory and Practice", 2014 ("the thesis").
+// docs/internals/raft.md lists the departures from the paper, and argues that they are safe.
 
 package import MartletPrimitives
 
@@ -39,8 +40,8 @@ package struct Raft: ~Copyable {
     /// The member that this one voted for in `term`, or `.none`.
     package internal(set) var vote: MemberID
     var log: RaftLog
-    /// Distinguishes clusters that were founded separately with the same members; 0 until the caller knows it. Messages
-    /// of another founding are refused.
+    /// Distinguishes clusters that were bootstrapped separately with the same members; 0 until the caller knows it.
+    /// Messages of another bootstrap are refused.
     package var bootstrap: UInt64 = 0
 
     // Volatile on all members.
@@ -156,7 +157,7 @@ package struct Raft: ~Copyable {
     package var progress: [(member: MemberID, progress: Progress)] { tracker.listing }
     /// The last entry that a member is known to have; meaningful on a leader.
     package func match(of member: MemberID) -> LogIndex { tracker.progress[member]?.match ?? .zero }
-    /// Returns whether both `other` and this member's founding are known, and differ.
+    /// Returns whether both `other` and this member's bootstrap are known, and differ.
     package func isOtherBootstrap(_ other: UInt64) -> Bool { other != bootstrap && other != 0 && bootstrap != 0 }
     /// True on a voter of the current configuration (either half).
     package var isVoter: Bool { tracker.configuration.voters.contains(id) }

@@ -33,8 +33,8 @@ package struct RaftConfiguration: Sendable {
     /// others remember. A leader that used such a term again would write other entries at the same index and term,
     /// which log matching cannot tell apart.
     package var firstTermStep: UInt64
-    /// A leader asks for no acknowledgement of an append that only announces the commit index. At light load, that saves
-    /// one of the four messages between the leader and a follower for each write.
+    /// A leader asks for no acknowledgement of an append that only announces the commit index. At light load, that
+    /// saves one of the four messages between the leader and a follower for each write.
     package var sendsCommitNotices = false
 
     package init(
@@ -59,8 +59,8 @@ package struct RaftConfiguration: Sendable {
     }
 
     func validate() {
-        invariant(id != .none, "a member's identity is never 0")
-        invariant(firstTermStep > 0, "a campaign raises the term")
+        invariant(id != .none, "a member ID must not be 0")
+        invariant(firstTermStep > 0, "firstTermStep must be positive")
         invariant(heartbeatTicks > 0, "heartbeatTicks must be positive")
         invariant(electionTicks > heartbeatTicks, "electionTicks must be greater than heartbeatTicks")
         invariant(messageBytesMax > 0 && inflightBytesMax >= messageBytesMax, "inflight bytes below message bytes")

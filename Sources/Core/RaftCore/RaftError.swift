@@ -38,10 +38,11 @@ package enum RaftError: Error, Sendable, Hashable {
     case lostDurableEntries(commit: LogIndex, last: LogIndex)
     /// This member is empty, but the sender knows it from before. The member must recover.
     case wiped(MemberID)
-    /// The sender knows that this member has recovered on another disk since this one was in use. It must recover again.
+    /// The sender knows that this member has recovered on another disk since this one was in use. It must recover
+    /// again.
     case oldCopy(MemberID)
-    /// The sender belongs to another founding of the cluster. This happens when a cluster is founded again with the
-    /// same members, after disks were lost.
+    /// The sender belongs to another bootstrap of the cluster. This happens when a cluster is bootstrapped again with
+    /// the same members, after disks were lost.
     case otherFounding(MemberID, isLeader: Bool)
     /// The message's term or an index in it is beyond what a cluster can reach: the sender is broken or hostile.
     case implausible(MemberID, term: Term, index: LogIndex)
@@ -70,17 +71,19 @@ extension RaftError: CustomStringConvertible {
         switch self {
         case .unknownSender(let member): "member \(member) is not in the configuration"
         case .misaddressed: "the message is for another member"
-        case .malformed(let type): "a message of type \(type) that makes no sense"
-        case .contradictsCommitted(let index): "the leader has another entry \(index) than the one committed here"
+        case .malformed(let type): "a message of type \(type) is malformed"
+        case .contradictsCommitted(let index):
+            "the leader's entry \(index) differs from the one that this member has committed"
         case .lostDurableEntries(let commit, let last):
-            "this member had acknowledged entry \(commit), and its log ends at entry \(last)"
-        case .wiped(let member): "this member has already been bootstrapped, as member \(member) knows, but it is empty"
+            "this member had acknowledged entry \(commit), but its log ends at entry \(last)"
+        case .wiped(let member):
+            "this member has already been bootstrapped according to member \(member), but it has no data"
         case .oldCopy(let member):
-            "this member's files are from before its last recovery, as member \(member) knows"
+            "this member's files are from before its last recovery, according to member \(member)"
         case .otherFounding(let member, _):
-            "member \(member) is of a cluster that was founded anew with the same members"
+            "member \(member) belongs to a cluster that was bootstrapped again with the same members"
         case .implausible(let member, let term, let index):
-            "member \(member) speaks of term \(term) and entry \(index), which no cluster reaches"
+            "member \(member) sent an implausibly high term or log index (term \(term), index \(index))"
         }
     }
 }

@@ -2,7 +2,7 @@ import MartletPrimitives
 
 /// Reads that wait for a quorum to confirm that this member still leads. Reads that arrive are gathered; a round starts
 /// with one heartbeat to every member and serves all that had arrived by then. Rounds are confirmed in order: a member
-/// that has answered round n has answered all before. Source: the thesis, section 6.4.
+/// that has responded to round n has responded to all before. Source: the thesis, section 6.4.
 struct ReadQueue {
     enum Origin {
         case local(UInt64)

@@ -65,8 +65,8 @@ extension RaftLog {
         memory.dropFirst(through: next.advanced(by: -1))
     }
 
-    /// Drops entries through `index` (at most the applied one) permanently. Returns false when there was nothing to drop
-    /// or the term at `index` could not be read.
+    /// Drops entries through `index` (at most the applied one) permanently. Returns false when there was nothing to
+    /// drop or the term at `index` could not be read.
     mutating func compact(through index: LogIndex) -> Bool {
         invariant(index <= applied, "log compacted beyond the applied index")
         guard index > compacted.index, let term = try? term(at: index) else { return false }

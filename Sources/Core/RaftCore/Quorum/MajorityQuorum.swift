@@ -47,7 +47,7 @@ package struct MajorityQuorum: Sendable, Hashable {
         }
     }
 
-    /// The result when `vote` gives each voter's answer, nil where there is none yet.
+    /// The result when `vote` gives each voter's response, nil where there is none yet.
     package func result(_ vote: (MemberID) -> Bool?) -> VoteResult {
         if members.isEmpty { return .won }
         var granted = 0

@@ -48,7 +48,7 @@ package struct Message: Sendable, Hashable {
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
     /// etcd, in `voteResponse` and `preVoteResponse`. For `vote` and `preVote`, see `Raft.provesNewestState`.
     package var commit: LogIndex
-    /// The founding that the sender's state began with, 0 while it knows none (`Raft.bootstrap`). Carried in
+    /// The bootstrap that the sender's state began with, 0 while it knows none (`Raft.bootstrap`). Carried in
     /// `raftpb.Message.vote`, which has no other use between members.
     package var bootstrap: UInt64
     package var reject: Bool
@@ -97,6 +97,6 @@ package struct Message: Sendable, Hashable {
     package static let transferContext: Bytes = "CampaignTransfer"
     /// The context of a vote request whose candidate has every committed entry for certain (`Raft.vouches`).
     package static let vouchContext: Bytes = "CampaignVouched"
-    /// Marks an append that only announces the commit index. A follower that accepts it sends no answer.
+    /// Marks an append that only announces the commit index. A follower that accepts it sends no response.
     static let commitNoticeContext = Bytes([1])
 }

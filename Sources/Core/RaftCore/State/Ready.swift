@@ -20,7 +20,7 @@ package struct SoftState: Sendable, Hashable {
     }
 }
 
-/// The answer to a read: linearizable as soon as the state machine has applied through `index`.
+/// The response to a read: linearizable as soon as the state machine has applied through `index`.
 package struct ReadState: Sendable, Hashable {
     /// The value that the caller passed to `readIndex(context:)`.
     package var context: UInt64
@@ -60,7 +60,7 @@ package struct Ready: Sendable {
     /// Entries to apply: committed, and durable here. At most `applyBatchBytesMax` (at least one entry).
     package var committed: [Entry]
     package var readStates: [ReadState]
-    /// Contexts of local reads without an answer, because this member no longer leads. Ask again.
+    /// Contexts of local reads without a response, because this member no longer leads. Ask again.
     package var abortedReads: [UInt64]
 
     /// True when there is something to make durable.

@@ -26,10 +26,10 @@ package struct Progress: Sendable, Hashable {
     package internal(set) var pendingSnapshot: LogIndex = .zero
     /// True when the member was heard from since the last quorum check.
     package internal(set) var recentlyActive = true
-    /// True when an append was sent, and another that carries nothing new must wait for a heartbeat's answer.
+    /// True when an append was sent, and another that carries nothing new must wait for a heartbeat's response.
     package internal(set) var probesPaused = false
     /// True while a large probe is unanswered. Further probes then carry no entries: each copy would block a slow link
-    /// again, and the answer to an empty one shows as well where the member's log ends.
+    /// again, and the response to an empty one shows as well where the member's log ends.
     private var awaitsLargeProbe = false
     package internal(set) var isLearner: Bool
     package internal(set) var inflights: Inflights
@@ -79,7 +79,7 @@ package struct Progress: Sendable, Hashable {
     /// Returns whether to send the member an append message now. `last` and `commit` are the leader's.
     ///
     /// A message is due when there are entries to send and room in the window, or when the member does not know the
-    /// commit index. Another is due when the member has answered a heartbeat and still not acknowledged everything:
+    /// commit index. Another is due when the member has responded to a heartbeat and still not acknowledged everything:
     /// messages may be lost.
     func owesAppend(last: LogIndex, commit: LogIndex) -> Bool {
         switch state {

@@ -6,7 +6,7 @@ package struct ProgressTracker: Sendable {
     package let inflightBytesMax: Int
     package internal(set) var configuration = MemberConfiguration()
     package internal(set) var progress = ProgressMap()
-    /// Each member's first answer in this campaign, in order of arrival.
+    /// Each member's first response in this campaign, in order of arrival.
     private(set) var votes: [(member: MemberID, granted: Bool)] = []
 
     package init(inflightMessagesMax: Int, inflightBytesMax: Int) {
@@ -41,7 +41,7 @@ package struct ProgressTracker: Sendable {
         }
     }
 
-    /// The progress of a member whose answers count while `commit` is the leader's commit index.
+    /// The progress of a member whose responses count while `commit` is the leader's commit index.
     private func counted(_ member: MemberID, _ commit: LogIndex) -> Progress? {
         progress[member].flatMap { $0.counts(commit: commit) || $0.isVouchedFor ? $0 : nil }
     }
@@ -68,7 +68,7 @@ package struct ProgressTracker: Sendable {
 
     mutating func resetVotes() { votes.removeAll(keepingCapacity: true) }
 
-    /// Records the first answer of `member`; later ones are ignored.
+    /// Records the first response of `member`; later ones are ignored.
     mutating func recordVote(_ member: MemberID, granted: Bool) {
         if !votes.contains(where: { $0.member == member }) { votes.append((member, granted)) }
     }
