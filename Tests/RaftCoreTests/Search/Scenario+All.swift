@@ -155,6 +155,12 @@ extension Scenario {
             deepEvents: [Event(1, .timesOut), Event(1, .reads)],
             goals: [.recovers(1), .commits(2)]),
         Scenario(
+            name: "pair-loses-both", voters: 2, guarantees: .allButDurability,
+            preparation: settledPair,
+            events: [Event(1, .losesLog), Event(2, .losesLog), Event(2, .timesOut)],
+            deepEvents: [Event(1, .timesOut)],
+            goals: [.recovers(1), .recovers(2)]),
+        Scenario(
             name: "three-become-two", slowStateMachines: [1], cutLinks: [[2, 3]],
             preparation: firstLeader + [
                 .event(1, .removes(3)), .deliver(from: 1, to: 2), .deliver(from: 2, to: 1), .deliver(from: 1, to: 2),
@@ -194,6 +200,12 @@ extension Scenario {
             events: [Event(2, .timesOut), Event(1, .reads), Event(4, .reads)],
             deepEvents: [Event(3, .reads)],
             goals: [.reads(1), .reads(4), .commits(2)]),
+        Scenario(
+            name: "read-in-removal", slowStateMachines: [1],
+            preparation: firstLeader + [.event(1, .removes(3)), .deliver(from: 1, to: 2)],
+            events: [Event(2, .timesOut), Event(3, .reads)],
+            deepEvents: [Event(1, .reads)],
+            goals: [.reads(3), .commits(2)]),
     ]
 
     private static let brokenAssumptions: [Scenario] = [

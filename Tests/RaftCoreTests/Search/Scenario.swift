@@ -27,7 +27,7 @@ struct Scenario {
     /// The properties that must hold. Some scenarios break an assumption on purpose, and check what is left.
     enum Guarantees {
         case all
-        /// The only disk that contains a committed entry may be lost.
+        /// All disks that contain a committed entry may be lost.
         case allButDurability
         case logMatching
     }
