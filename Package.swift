@@ -341,7 +341,8 @@ let package = Package(
         tests("PrimitivesTests", ["MartletPrimitives"]),
         tests("WireTests", ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
         tests(
-            "RaftCoreTests", ["MartletPrimitives", "MartletRaftCore", "MartletStateSearch"], resources: [.copy("Data")]),
+            "RaftCoreTests", ["MartletPrimitives", "MartletRaftCore", "MartletStateSearch"],
+            resources: [.copy("Data")]),
         tests(
             "WriteAheadLogTests",
             ["MartletFakes", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", "MartletWriteAheadLog"]),

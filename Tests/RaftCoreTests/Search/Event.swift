@@ -31,6 +31,10 @@ struct Event: Hashable {
         case losesLog
         /// The member recovers on an empty disk.
         case losesDisk
+        /// Somebody copies the member's log, term and vote.
+        case copiesLog
+        /// The member goes back to that copy, notices the loss, and recovers.
+        case recoversOnCopy
 
         /// The operator accepts a loss, and the longest log of a running member ends with this entry.
         case acceptsLoss(longest: EntryID)
@@ -57,7 +61,7 @@ struct Event: Hashable {
 
     var restartsMember: Bool {
         switch input {
-        case .crashes, .tearsWrite, .losesLog, .losesDisk, .forcesNewCluster, .startsOnOldCopy: true
+        case .crashes, .tearsWrite, .losesLog, .losesDisk, .recoversOnCopy, .forcesNewCluster, .startsOnOldCopy: true
         default: false
         }
     }

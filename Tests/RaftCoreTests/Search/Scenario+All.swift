@@ -135,14 +135,28 @@ extension Scenario {
             events: [Event(1, .promotes(3))],
             deepEvents: [Event(3, .timesOut)],
             goals: [.recovers(2)]),
+        Scenario(
+            name: "learner-recovers", voters: 2, learners: 1,
+            preparation: settledPair + [.settle([1, 2, 3]), .event(3, .losesLog)],
+            events: [Event(1, .promotes(3))],
+            deepEvents: [Event(3, .timesOut)],
+            goals: [.recovers(3)]),
+        // The copy of member 1 has an entry that the next leader has replaced.
+        Scenario(
+            name: "recovery-on-old-log",
+            preparation: deposedLeader + [.event(1, .proposes("a")), .event(1, .copiesLog)],
+            events: [Event(1, .recoversOnCopy)],
+            deepEvents: [Event(1, .timesOut)],
+            goals: [.recovers(1)]),
         // The vote of member 3 for member 5 is in flight. Member 4 decides between that campaign and the fence.
         Scenario(
-            name: "five-voters", voters: 5, cutLinks: [[1, 5], [2, 5]],
+            name: "five-voters", voters: 5, preVote: true, cutLinks: [[1, 5], [2, 5]],
             preparation: [
                 .event(1, .timesOut), .settle([1, 2, 3, 4, 5]), .event(5, .timesOut), .deliver(from: 5, to: 3),
+                .deliver(from: 5, to: 4), .deliver(from: 3, to: 5), .deliver(from: 4, to: 5), .deliver(from: 5, to: 3),
                 .event(3, .losesLog),
             ],
-            events: [],
+            events: [Event(5, .timesOut)],
             deepEvents: [Event(1, .reads)],
             goals: [.recovers(3)]),
     ]

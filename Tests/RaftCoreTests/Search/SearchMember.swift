@@ -7,8 +7,13 @@ struct SearchMember {
     let node: TestNode
     /// The number of recoveries that this member has begun.
     var recoveries: UInt64 = 0
+    var copiedEntries: [Entry] = []
+    var copiedHardState = HardState()
 
-    func copy() -> SearchMember { SearchMember(node: node.copy(), recoveries: recoveries) }
+    func copy() -> SearchMember {
+        SearchMember(
+            node: node.copy(), recoveries: recoveries, copiedEntries: copiedEntries, copiedHardState: copiedHardState)
+    }
 
     /// Handles an input, and then does all work for which the scenario has no separate event.
     mutating func handle(_ input: Event.Input, in scenario: Scenario) throws(RaftError) {
@@ -40,6 +45,14 @@ struct SearchMember {
         case .losesDisk:
             eraseDisk(in: scenario)
             restart(recovers: true, wasEmpty: true)
+        case .copiesLog:
+            copiedEntries = node.disk.entries
+            copiedHardState = node.disk.hardState
+        case .recoversOnCopy:
+            eraseDisk(in: scenario)
+            node.disk.entries = copiedEntries
+            node.disk.hardState = copiedHardState
+            restart(recovers: true, wasEmpty: false)
 
         case .acceptsLoss(let longest):
             node.raft.abandonRecovery()

@@ -27,6 +27,8 @@ struct StateKey: Hashable {
         let node = member.node
         self.init(checkedPartOf: node)
         add(member.recoveries)
+        add(member.copiedEntries)
+        add(member.copiedHardState)
         add(node.options.firstTermStep)
         add(node.disk.hardState)
         add(node.disk.image.last)
