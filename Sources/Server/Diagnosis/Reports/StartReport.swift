@@ -7,6 +7,7 @@ package struct StartReport: Report {
     /// A description of each member of another cluster that has dialled in the last minute.
     package var strangers: [String] = []
     package var rivals: [SplitClusterMember] = []
+    package var duplicates: [DuplicateMember] = []
 
     package init() {}
 
@@ -15,5 +16,6 @@ package struct StartReport: Report {
         field("wasEmpty", &wasEmpty)
         field("strangers", &strangers)
         field("rivals", &rivals)
+        field("duplicates", &duplicates)
     }
 }

@@ -49,6 +49,7 @@ package struct Examination {
         for member in cluster.members {
             if let report = member.report { about(member) { $0.checkRecovery(member, report) } }
         }
+        checkDuplicates()
         about(cluster.members.first { $0.report?.isCommitStalled == true }) { $0.checkReplication() }
         about(silentMembers.first) { $0.checkQuorum() }
         about(brokenLinks.first { $0.to.responds }?.from) { $0.checkLinks() }

@@ -41,6 +41,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case repairing
     case recovering
     case emptyDisk = "empty-disk"
+    case duplicateMember = "duplicate-member"
     case clusterSplit = "cluster-split"
     case strangerDials = "stranger-dials"
     case forceIgnored = "force-ignored"
@@ -161,6 +162,9 @@ package enum Rule: String, CaseIterable, Sendable {
         case .emptyDisk:
             "A member that waits for its recovery has started on [an empty "
                 + "disk](../operating/recovery.md#an-empty-data-directory)."
+        case .duplicateMember:
+            "A member that has moved was also started on [its old "
+                + "machine](../operating/cluster.md#the-old-machine-comes-back)."
         case .clusterSplit:
             "Two members that descend from the same data serve as [two "
                 + "clusters](../operating/recovery.md#two-clusters-from-the-same-data)."
