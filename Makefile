@@ -361,7 +361,7 @@ PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
 	cd .build-previous/$(PREVIOUS_COMMIT) && $(RELEASE_COMMAND) --product martlet
 
 upgrade: $(PREVIOUS)/martlet test-programs
-	MARTLET_PREVIOUS=$(abspath $(PREVIOUS)) $(TEST) upgrade --filter RollingUpgradeTests
+	MARTLET_PREVIOUS=$(abspath $(PREVIOUS)) $(TEST) upgrade --filter 'RollingUpgradeTests|WithPreviousRelease'
 
 # A server with the thread sanitizer, under load and damage.
 .PHONY: sanitize

@@ -177,6 +177,48 @@ import Testing
         #expect(StartPlan.next(facts) == .look)
     }
 
+    private static func stepWithData(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartStep {
+        step { facts, disk in
+            disk.store = .sound
+            disk.log = .sound
+            disk.stored = cluster(3)
+            change(&facts, &disk)
+        }
+    }
+
+    @Test func aDiskFromBeforeAMoveBeginsToRecoverBeforeItServesOrRefuses() {
+        func step(_ reply: StartFacts.Reply, _ markers: Set<StartMarker>) -> StartStep {
+            Self.stepWithData { facts, disk in
+                disk.markers = markers
+                facts.peers.ownAddress = reply
+                facts.peers.recordedURLs = ["new"]
+                facts.peers.predatesMove = true
+            }
+        }
+        var holder = Self.cluster(3).own
+        holder?.peerURLs = ["new"]
+
+        #expect(step(.silent, []).kind == .beginRecovery)
+        #expect(step(.answered, []).kind == .beginRecovery)
+        #expect(step(.silent, [.recovering]) == .serve)
+        #expect(step(.silent, [.lossAccepted]) == .serve)
+        #expect(step(.answered, [.recovering]) == .refuse(StartRefusal(.oldMachine, member: holder)))
+    }
+
+    @Test func aMemberThatHasMetItsTwinStopsOnlyIfTheTwinStillResponds() {
+        func step(_ reply: StartFacts.Reply, predatesMove: Bool = false) -> StartStep {
+            Self.stepWithData { facts, _ in
+                facts.previousRun = .addressInDoubt(predatesMove: predatesMove)
+                facts.peers.ownAddress = reply
+            }
+        }
+
+        #expect(step(.notAsked) == .ask(.ownAddress))
+        #expect(step(.silent) == .serve)
+        #expect(step(.answered).kind == .refuse)
+        #expect(step(.silent, predatesMove: true).kind == .beginRecovery)
+    }
+
     @Test func aSoleFounderListensUnlessNobodyCanCall() {
         let (alone, grown) = (Self.cluster(1), Self.cluster(3))
         #expect(Self.step { facts, _ in facts.peers.proposed = alone } == .ask(.callers))

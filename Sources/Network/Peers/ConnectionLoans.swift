@@ -41,7 +41,11 @@ final class ConnectionLoans: @unchecked Sendable {
         }
         let since = missedSince ?? now
         missedSince = since
-        guard now - since >= core.limits.lendDelay, let url, let server = core.server.current else { return }
+
+        // The delegate is asked during the delay too, because it may need a round trip to decide.
+        guard let url, core.delegate?.mayLend(to: link.member) == true else { return }
+        guard now - since >= core.limits.lendDelay, let server = core.server.current else { return }
+
         while lendings.count < 2 {
             lendingsBegun += 1
             let number = lendingsBegun

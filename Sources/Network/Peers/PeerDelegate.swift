@@ -89,6 +89,16 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// The answer to every call but `Members`, `Join` and `Meet`; nil to take the calls. Read on an event loop.
     var refusal: RPCStatus? { get }
 
+    /// Returns the response to a member's call if its sender is shut out; nil to take the call. Called on an event
+    /// loop.
+    ///
+    /// - Parameter url: the first peer URL that the sender records for itself.
+    func refusal(of member: MemberID, recordedAt url: String) -> RPCStatus?
+
+    /// Returns whether a connection may be lent to a member. Called on an event loop, after each probe of a member that
+    /// has not dialled this one.
+    func mayLend(to member: MemberID) -> Bool
+
     /// Called on an event loop when a member of any cluster opens its stream of messages, before the call is checked.
     func called(by caller: PeerCaller)
 
@@ -99,6 +109,8 @@ package protocol PeerDelegate: AnyObject, Sendable {
 extension PeerDelegate {
     package var bootstrap: UInt64 { 0 }
     package var refusal: RPCStatus? { nil }
+    package func refusal(of member: MemberID, recordedAt url: String) -> RPCStatus? { nil }
+    package func mayLend(to member: MemberID) -> Bool { true }
     package func called(by caller: PeerCaller) {}
     package var isEmpty: Bool { false }
     package var hasLeader: Bool { false }

@@ -86,6 +86,11 @@ final class PeerDispatcher: RPCDispatcher {
             let member = try checkHeaders(call, from: from)
             if delegate.isRemoved(member) { throw core.removal(of: call) }
             try checkCertificate(call, member)
+            if let url = call.metadata(PeerProtocol.Header.urls)?.prefix(while: { $0 != "," }),
+                let refusal = delegate.refusal(of: member, recordedAt: String(url))
+            {
+                throw refusal
+            }
             core.noteAccepted("\(member)", address: address)
             return member
         } catch {

@@ -5,6 +5,8 @@ import MartletTestSupport
 /// A machine of a cluster that has a CA of its own: a data directory, two ports, a clock, and perhaps a process.
 final class ManagedHost {
     let name: String
+    /// The server binary of the next start; nil for the one under test.
+    var binary: String?
     private let folder: TemporaryFolder
     private var port: Int
     private var process: ChildProcess?
@@ -50,7 +52,7 @@ final class ManagedHost {
         ]
         starts += 1
         process = try ChildProcess(
-            [try Binaries.martlet()] + own + arguments, environment: try environment(),
+            [try binary ?? Binaries.martlet()] + own + arguments, environment: try environment(),
             output: path("log-\(starts)"), errors: path("log-\(starts)"))
     }
 
@@ -96,6 +98,14 @@ final class ManagedHost {
     func move() throws {
         kill()
         port = try FreePorts.next(2)
+    }
+
+    /// Stops the member, and returns a machine with other ports and a copy of its disk.
+    func copyToNewMachine() throws -> ManagedHost {
+        kill()
+        let copy = try ManagedHost(name)
+        try FileManager.default.copyItem(atPath: data, toPath: copy.data)
+        return copy
     }
 
     /// Stops both members, and gives their next starts each other's ports.

@@ -28,6 +28,7 @@ extension Opening {
         let noted: MemberID? = disk.noted?.clusterID == clusterID ? disk.noted?.memberID : nil
         let id: MemberID = disk.logOwner?.memberID ?? noted ?? (named.count == 1 ? named[0].id : .none)
         disk.stored = Membership(clusterID: clusterID, memberID: id, bootstrap: bootstrap, members: table.members)
+        disk.storedIndex = finalTableIndex
         disk.hasUncommittedChange = hasUncommittedChange
         disk.hasRemovedMembers = !table.removed.isEmpty
         if disk.markers.contains(.forced) { disk.mayOthersHaveStarted = try mayOthersHaveStarted(besides: id) }
@@ -110,6 +111,14 @@ extension Opening {
     var hasUncommittedChange: Bool {
         let commit: LogIndex = log?.recovered.hardState.commit ?? .zero
         return laterEntries.contains { $0.kind == .configurationChangeV2 && $0.index > commit }
+    }
+
+    /// The index up to which `finalTable` includes every change. Uncommitted entries after the last change do not
+    /// count, because a new leader may have replaced them with a change.
+    private var finalTableIndex: LogIndex {
+        let commit: LogIndex = log?.recovered.hardState.commit ?? .zero
+        let last: Entry? = laterEntries.last { $0.index <= commit || $0.kind == .configurationChangeV2 }
+        return last?.index ?? applied.index
     }
 
     /// The members once all entries of the log are applied.

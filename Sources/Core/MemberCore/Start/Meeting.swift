@@ -34,7 +34,8 @@ package enum Meeting: Sendable, Equatable {
 
     /// Why a member stops.
     package enum Reason: Sendable, Equatable {
-        /// The other is this member, at this member's recorded URL.
+        /// The other is this member, at this member's recorded URL. That record may be out of date, so an
+        /// `AddressSurvey` has the last word.
         case copy
         /// The other's cluster has removed this member, perhaps by a force.
         case removed

@@ -5,6 +5,8 @@ import MartletStateMachine
 package struct MemberIntroduction: Sendable, Equatable {
     /// Its cluster, as far as it has applied the log. `memberID` is its own.
     package var cluster: Membership
+    /// The log index up to which `cluster` includes every change; zero for release 0.7 and earlier.
+    package var index = LogIndex.zero
     /// The members that its cluster has removed.
     package var removed: [MemberID] = []
     /// `.none` if it knows no leader, or is of a release that does not name it.
@@ -44,6 +46,8 @@ package struct MemberIntroduction: Sendable, Equatable {
     func isKin(of other: MemberIntroduction) -> Bool {
         !Set([history] + ancestors).isDisjoint(with: [other.history] + other.ancestors)
     }
+
+    var isLeader: Bool { leader == cluster.memberID }
 
     var voters: [MemberID] { cluster.members.filter { !$0.isLearner }.map(\.id).sorted() }
 

@@ -91,6 +91,9 @@ package final class MemberStart {
             if facts.previousRun != .none { facts.previousRun = .handled }
         case .beginRecovery:
             try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: hasNoPast) }
+            if facts.predatesMove {
+                try orStop { () throws(IOError) in try markers.set(.moved) }
+            }
             facts.previousRun = .handled
         case .beginAnew:
             try close()

@@ -25,6 +25,7 @@ package enum Remedy: Sendable, Equatable {
     case addMember
     case nameCluster
     case startAsNewMember
+    case retireOldMachine
     case putKeyBack(ClusterMember?)
     case shrinkFirst
 }
@@ -60,7 +61,9 @@ package struct Remedies: Sendable {
     }
 
     package func text(_ remedy: Remedy) -> String {
-        if isStoreOnly, remedy != .restart, remedy != .startOthers { return replacementOfStoreOnly }
+        let keepsMember: Bool = [.restart, .startOthers, .retireOldMachine].contains(remedy)
+        if isStoreOnly, !keepsMember { return replacementOfStoreOnly }
+
         return switch remedy {
         case .restart: "Start the member again: it then repairs itself from the other members, or says what else to do"
         case .rebuild(let member): "To give it the cluster's data, \(rebuilding(member))"
@@ -99,6 +102,9 @@ package struct Remedies: Sendable {
                 : "To join that cluster, start it with --initial-cluster-state existing and all members in "
                     + "--initial-cluster"
         case .startAsNewMember: "To make this machine an additional member, \(clearing), and \(adding)"
+        case .retireOldMachine:
+            "Disable the service or remove the container on this machine. To move the member back instead, stop it on "
+                + "the new machine, and start it here again"
         case .putKeyBack(let member): "Put the directory back, or \(replacing(member))"
         case .shrinkFirst: "Start without --cluster-init, and remove the other members first"
         }

@@ -28,6 +28,9 @@ package struct Membership: Sendable, Equatable {
     package var hasServed: Bool { hasData && own?.clientURLs.isEmpty == false }
     package var owner: WALMetadata { WALMetadata(clusterID: clusterID, memberID: memberID) }
 
+    /// Returns no URLs for a member that is not listed.
+    func peerURLs(of id: MemberID) -> [String] { members.first { $0.id == id }?.peerURLs ?? [] }
+
     /// Returns whether the other cluster has this one's ID, and is not known to have been founded apart from it.
     package func sharesHistory(with other: Membership) -> Bool {
         other.clusterID == clusterID && !isOtherBootstrap(other.bootstrap)
@@ -87,6 +90,8 @@ package struct StartFacts: Sendable, Equatable {
         package var stored: Membership?
         /// True if one of those changes may still need the votes of the members from before it.
         package var hasUncommittedChange = false
+        /// The log index up to which `stored` includes every change.
+        package var storedIndex = LogIndex.zero
         /// According to the note beside the log.
         package var noted: Membership?
         /// According to the log's header.
@@ -155,6 +160,10 @@ package struct StartFacts: Sendable, Equatable {
         package var named = Responses()
         package var callers: Responses?
         package var ownAddress = Reply.notAsked
+        /// See `AddressSurvey.recordedURLs`; empty until `ownAddress` was asked.
+        package var recordedURLs: [String] = []
+        /// See `AddressSurvey.predatesMove`.
+        package var predatesMove = false
 
         package init() {}
     }
@@ -175,6 +184,8 @@ package struct StartFacts: Sendable, Equatable {
         case superseded
         /// See `Meeting.Reason.outgrown`.
         case outgrown
+        /// An `AddressSurvey` has found another process at the member's address, or a move that its disk has missed.
+        case addressInDoubt(predatesMove: Bool)
         /// The member waits for data, and all other members are without them (`Membership.isWithoutData`).
         case nobodyHasData
     }
@@ -192,6 +203,21 @@ package struct StartFacts: Sendable, Equatable {
 
     /// The best knowledge of the cluster that needs no peer.
     package var known: Membership? { disk?.stored ?? joined ?? disk?.noted }
+
+    /// The member's peer URLs according to a sound store and its log.
+    package var storedAddress: AddressRecord? {
+        guard let disk, let own = disk.stored?.own else { return nil }
+        return AddressRecord(urls: own.peerURLs, index: disk.storedIndex)
+    }
+
+    /// True if the member would vote on the strength of its log, without a recovery or the operator's override.
+    package var trustsItsLog: Bool {
+        guard let disk else { return false }
+        return disk.log == .sound && disk.markers.isDisjoint(with: [.recovering, .lossAccepted])
+    }
+
+    /// True if this start or the run before it has found that the disk is from before a move.
+    var predatesMove: Bool { peers.predatesMove || previousRun == .addressInDoubt(predatesMove: true) }
 
     /// Set if the store may have been founded by mistake: it is a founder's that is still alone, or that has never had a
     /// leader. Such a member gives way to a cluster that claims its address.

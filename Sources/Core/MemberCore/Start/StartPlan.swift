@@ -90,11 +90,29 @@ package struct StartPlan {
         if let key = flags.key, disk.store == .sound, own.key != key {
             return refuse(own.key.isEmpty ? .authorityNeedsSoleMember(count: known.members.count) : .lostKey)
         }
-        switch peers.ownAddress {
-        case .notAsked: return facts.previousRun == .none ? .ask(.ownAddress) : nil
-        case .answered: return refuse(.clone)
-        case .silent: return nil
+        return address(of: own)
+    }
+
+    /// Keeps one voter to one process (`AddressSurvey`).
+    private func address(of own: ClusterMember) -> StartStep? {
+        if peers.ownAddress == .notAsked {
+            switch facts.previousRun {
+            case .none, .addressInDoubt: return .ask(.ownAddress)
+            default: return nil
+            }
         }
+
+        // The recovery begins before a refusal, because a later start may find nobody who knows of the move.
+        if facts.predatesMove, facts.trustsItsLog {
+            return .beginRecovery(reason: "this disk is from before the member's move to another address")
+        }
+        guard peers.ownAddress == .answered else { return nil }
+
+        var holder: ClusterMember = own
+        if !peers.recordedURLs.isEmpty {
+            holder.peerURLs = peers.recordedURLs
+        }
+        return .refuse(StartRefusal(facts.predatesMove ? .oldMachine : .clone, member: holder))
     }
 
     // MARK: Repairs

@@ -30,6 +30,8 @@ package struct StartRefusal: Sendable, Equatable {
         case superseded(isForceLeftOn: Bool)
         case outgrown(isForceLeftOn: Bool)
         case clone
+        /// The member has moved, and runs at its new address.
+        case oldMachine
         case joinOnDisk(of: String)
         case tokenOfOtherHistory
         case tokenOfOtherAuthority
@@ -81,6 +83,7 @@ package struct StartRefusal: Sendable, Equatable {
         case .added, .calledByStranger, .clusterUnknown: .nameCluster
         case .displaced(let isForceLeftOn): .chooseCluster(isForceLeftOn: isForceLeftOn)
         case .clone, .joinOnDisk: .startAsNewMember
+        case .oldMachine: .retireOldMachine
         case .lostKey: .putKeyBack(member)
         case .authorityNeedsSoleMember: .shrinkFirst
         }
@@ -123,9 +126,8 @@ package struct StartRefusal: Sendable, Equatable {
         case .outgrown:
             "\(directory) is an old image of a member that was alone: its cluster has grown or was restored since, and "
                 + "runs on other hosts. This member serves no clients, and its files are unchanged"
-        case .clone:
-            "another process runs as member \(member?.id ?? .none) at \(member?.peerURLs.joined(separator: ",") ?? ""), "
-                + "so \(directory) is a copy of that member, or has its settings"
+        case .clone: "\(holderText), so \(directory) is a copy of that member, or has its settings"
+        case .oldMachine: "\(holderText). The member has moved there, and \(directory) is a copy from before the move"
         case .joinOnDisk(let name):
             "--join: \(directory) contains the data of member \(name), but --name gives another name"
         case .tokenOfOtherHistory:
@@ -149,6 +151,10 @@ package struct StartRefusal: Sendable, Equatable {
         case .removedBeforeForce: "--force-new-cluster: this member has been removed from the cluster"
         case .noProgress: "the start makes no progress in \(directory): the lines before this one say what it has tried"
         }
+    }
+
+    private var holderText: String {
+        "another process runs as member \(member?.id ?? .none) at \(member?.peerURLs.joined(separator: ",") ?? "")"
     }
 
     private static func text(_ obstacle: Obstacle) -> String {

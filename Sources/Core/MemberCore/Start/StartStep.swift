@@ -4,7 +4,7 @@ package enum StartQuestion: Sendable, CaseIterable {
     case namedPeers
     /// Listens for members that dial this one's address, and asks them the same.
     case callers
-    /// Asks whether another process answers as this member at its recorded peer URL.
+    /// Asks the peers for this member's recorded peer URL, and whether another process responds there as this member.
     case ownAddress
 }
 

@@ -14,8 +14,8 @@ import Synchronization
 /// Lets a running member meet whoever is at a URL that it has recorded, and whoever calls it, and carries out what
 /// `Meeting` decides. Any thread.
 final class IdentityMonitor: Sendable {
-    /// The time between two questions of one kind that callers or broken connections cause.
-    private static let questionInterval = TimeAmount.seconds(1)
+    /// The least time between two rounds.
+    private static let pauseMin = TimeAmount.seconds(1)
     /// The time between two rounds of visits in the first minute, and while a split is suspected.
     private static let busyInterval = TimeAmount.seconds(5)
     private static let busyTime = TimeAmount.seconds(60)
@@ -24,6 +24,7 @@ final class IdentityMonitor: Sendable {
 
     private struct Running {
         let rounds: Task<Void, Never>
+        let network: PeerNetwork
         /// Passes on the members that another member of this cluster lists.
         let learn: @Sendable ([ClusterMember]) -> Void
     }
@@ -33,8 +34,8 @@ final class IdentityMonitor: Sendable {
     private let ancestors: [UInt64]
     private let isBeside: Bool
     private let questions: PeerQuestions
-    /// The earliest time for the next question of each kind; the distant future while one is open.
-    private let nextAsked = Mutex<[StartQuestion: NIODeadline]>([:])
+    private let checks: PacedChecks<StartQuestion>
+    let duplicates: DuplicateMonitor
     /// The own recorded URLs that have led back to this process.
     private let ownURLs: Mutex<Set<String>>
     private let running = Mutex<Running?>(nil)
@@ -47,18 +48,22 @@ final class IdentityMonitor: Sendable {
         ownURLs = Mutex(Set(context.configuration.listenPeerURLs.map(\.description)))
         questions = PeerQuestions(
             configuration: context.configuration, tls: context.flags.peerTLS, group: group, logger: context.logger)
+        checks = PacedChecks(context.inboxes)
+        duplicates = DuplicateMonitor(context, opened, questions: questions)
     }
 
     var standing: MemberIntroduction {
         let (machine, raft) = (context.stateMachine, context.status.raft)
         // Read before the members, so that they are at least as new.
         let leadsAlone: Bool = raft.servesReadsLocally.load(ordering: .acquiring)
+        let index = LogIndex(context.status.applied.appliedIndex.load(ordering: .acquiring))
         let state: PublishedState = machine.published.withLock { $0 }
         var standing = MemberIntroduction(
             ofThisProcess: Membership(
                 clusterID: machine.identity.clusterID, memberID: machine.identity.memberID,
                 bootstrap: machine.bootstrap.load(ordering: .acquiring),
                 members: state.members.isEmpty ? recovery.firstMembers : state.members))
+        standing.index = index
         standing.removed = state.removed
         standing.leader = MemberID(raft.leader.load(ordering: .relaxed))
         standing.cluster.hasLeader = standing.leader != .none
@@ -80,16 +85,16 @@ final class IdentityMonitor: Sendable {
     func start(_ peers: PeerNetwork, learn: @escaping @Sendable ([ClusterMember]) -> Void) {
         let rounds = Task { [self] in
             let quietAt: NIODeadline = .now() + Self.busyTime
-            var pause: TimeAmount = Self.questionInterval
+            var pause: TimeAmount = Self.pauseMin
             while (try? await Task.pause(for: .nanoseconds(pause.nanoseconds))) != nil, !Task.isCancelled {
                 let began: NIODeadline = .now()
                 await meetAll(peers)
                 let isBusy: Bool = began < quietAt || context.metrics.start.suspectsSplit
                 let next: NIODeadline = began + (isBusy ? Self.busyInterval : Self.quietInterval)
-                pause = max(Self.questionInterval, next - .now())
+                pause = max(Self.pauseMin, next - .now())
             }
         }
-        running.withLock { $0 = Running(rounds: rounds, learn: learn) }
+        running.withLock { $0 = Running(rounds: rounds, network: peers, learn: learn) }
     }
 
     /// Returns when the rounds have ended. The network must have stopped, which ends their calls.
@@ -97,6 +102,12 @@ final class IdentityMonitor: Sendable {
         let rounds: Task<Void, Never>? = running.withLock { $0.take() }?.rounds
         rounds?.cancel()
         await rounds?.value
+    }
+
+    /// See `PeerDelegate.mayLend(to:)`.
+    func mayLend(to peer: MemberID) -> Bool {
+        guard let network = running.withLock({ $0?.network }) else { return false }
+        return duplicates.mayLend(to: peer, over: network, as: standing)
     }
 
     // MARK: Callers
@@ -126,6 +137,7 @@ final class IdentityMonitor: Sendable {
         if met(other, at: place, contact) == .strangers, contact == .anonymous {
             return .failure(RPCStatus(.permissionDenied, "the caller has no certificate"))
         }
+        if contact != .anonymous { duplicates.checkCaller(other, at: own) }
         if isLinked { callBack(other.cluster, at: urls, expected: own.cluster.memberID) }
         return .success(own.encoded)
     }
@@ -137,14 +149,14 @@ final class IdentityMonitor: Sendable {
         let isPeer: Bool =
             caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
         guard !isPeer, own.isAlone || !own.knowsLeader else { return }
-        ask(.callers) { [self] in
+        checks.run(.callers) { [self] in
             for url in urls where await dial(url, expected: expected) { return }
         }
     }
 
     /// Two processes with one member ID take each other's connections. The one that is not at the recorded address ends.
     func connectionBroke() {
-        ask(.ownAddress) { [self] in
+        checks.run(.ownAddress) { [self] in
             for url in standing.cluster.own?.peerURLs ?? [] where await dial(url) { return }
         }
     }
@@ -159,19 +171,6 @@ final class IdentityMonitor: Sendable {
         var other = MemberIntroduction(Membership(clusterID: 0, memberID: id, members: []))
         other.ancestors = [own.history]
         met(other, at: url, .dialled(url, key: member.key, expected: .none))
-    }
-
-    private func ask(_ question: StartQuestion, _ body: @escaping @Sendable () async -> Void) {
-        let isDue: Bool = nextAsked.withLock { next in
-            guard .now() >= next[question] ?? .distantPast else { return false }
-            next[question] = .distantFuture
-            return true
-        }
-        guard isDue, !context.inboxes.isStopping.load(ordering: .acquiring) else { return }
-        Task {
-            await body()
-            nextAsked.withLock { $0[question] = .now() + Self.questionInterval }
-        }
     }
 
     // MARK: Visits
@@ -222,9 +221,10 @@ final class IdentityMonitor: Sendable {
     private func met(_ other: MemberIntroduction, at place: String, _ contact: Meeting.Contact) -> Meeting {
         let own: MemberIntroduction = standing
         let meeting: Meeting = .between(own, and: other, contact)
+        if meeting == .together, contact != .anonymous { duplicates.compare(own, with: other) }
+
         switch meeting {
-        case .givesWay(.copy):
-            context.failStop(StartRefusal(.clone, member: own.cluster.own).text(context.configuration.remedies))
+        case .givesWay(.copy): duplicates.checkAddress(of: own)
         case .givesWay(.removed): context.requestRestart(.calledRemoved)
         case .givesWay(.superseded): context.requestRestart(.superseded)
         case .givesWay(.outgrown): context.requestRestart(.outgrown)

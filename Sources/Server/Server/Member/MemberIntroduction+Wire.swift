@@ -7,7 +7,7 @@ import MartletWire
 
 /// The message by which members that meet describe themselves: `uint64 cluster_id = 1; uint64 member_id = 2; bytes
 /// members = 3; uint64 founding = 4; uint64 process = 5; bool is_empty = 6; uint64 leader = 7; repeated uint64 removed =
-/// 8; repeated uint64 ancestors = 9; bool is_beside = 10`. Repeated numbers are not packed.
+/// 8; repeated uint64 ancestors = 9; bool is_beside = 10; uint64 index = 11`. Repeated numbers are not packed.
 extension MemberIntroduction {
     /// The number of this process.
     static let thisProcess: UInt64 = .random(in: 1...UInt64.max)
@@ -50,7 +50,7 @@ extension MemberIntroduction {
         let members: Bytes = MemberList.encode(cluster.members)
         var numbers: [(field: UInt32, value: UInt64)] = [
             (1, cluster.clusterID), (2, cluster.memberID.rawValue), (4, cluster.bootstrap), (5, process),
-            (6, cluster.hasData ? 0 : 1), (7, leader.rawValue), (10, isBeside ? 1 : 0),
+            (6, cluster.hasData ? 0 : 1), (7, leader.rawValue), (10, isBeside ? 1 : 0), (11, index.rawValue),
         ]
         for id in removed { numbers.append((8, id.rawValue)) }
         for history in ancestors { numbers.append((9, history)) }
@@ -80,6 +80,7 @@ extension MemberIntroduction {
             case .varint(8): standing.removed.append(MemberID(try reader.uint64()))
             case .varint(9): standing.ancestors.append(try reader.uint64())
             case .varint(10): standing.isBeside = try reader.bool()
+            case .varint(11): standing.index = LogIndex(try reader.uint64())
             default: try reader.skip(tag)
             }
         }

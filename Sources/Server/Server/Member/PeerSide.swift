@@ -190,6 +190,7 @@ final class PeerSide: PeerDelegate {
 
     func disconnected(_ member: MemberID) {
         inboxes.replica.push(.disconnected(member))
+        identityMonitor.duplicates.disconnected(member)
         identityMonitor.connectionBroke()
     }
 
@@ -220,6 +221,12 @@ final class PeerSide: PeerDelegate {
     }
 
     func called(by caller: PeerCaller) { identityMonitor.called(by: caller) }
+
+    func refusal(of member: MemberID, recordedAt url: String) -> RPCStatus? {
+        identityMonitor.duplicates.refusal(of: member, recordedAt: url)
+    }
+
+    func mayLend(to member: MemberID) -> Bool { identityMonitor.mayLend(to: member) }
 
     func wasRemoved() { requestRestart(.calledRemoved) }
 

@@ -171,6 +171,7 @@ package final class RunningMember: Sendable {
             case .met(let cluster): .met(cluster)
             case .superseded: .superseded
             case .outgrown: .outgrown
+            case .addressInDoubt(let predatesMove): .addressInDoubt(predatesMove: predatesMove)
             case .nobodyHasData: .nobodyHasData
             case .signal, .removed, .calledRemoved, .settingsChanged: .handled
             }

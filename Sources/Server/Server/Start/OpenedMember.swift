@@ -12,4 +12,8 @@ struct OpenedMember {
     let ancestors: [UInt64]
     /// See `StartMarker.beside`.
     let isBeside: Bool
+    /// See `StartFacts.storedAddress`.
+    let storedAddress: AddressRecord?
+    /// See `StartFacts.trustsItsLog`.
+    let trustsItsLog: Bool
 }

@@ -13,7 +13,7 @@ final class PeerQuestions: Sendable {
     /// The timeout for a member that must run, because this one is to join it, and for answers that no start waits for.
     static let joinTimeout = TimeAmount.seconds(5)
     /// The timeout for a member that may not run.
-    private static let probeTimeout = TimeAmount.seconds(1)
+    static let probeTimeout = TimeAmount.seconds(1)
     /// A member dials an absent one again within this time (`PeerLimits.backoffMax`).
     private static let listeningTime = TimeAmount.seconds(2)
     private static let pollMilliseconds: UInt64 = 20
@@ -137,18 +137,6 @@ final class PeerQuestions: Sendable {
         }
         cluster.memberID = caller.called
         return cluster
-    }
-
-    // MARK: StartQuestion.ownAddress
-
-    /// Returns whether this member is a copy of the process that answers at its recorded peer URLs.
-    func isAddressTaken(in known: Membership) async -> Bool {
-        let own = MemberIntroduction(ofThisProcess: known)
-        for url in known.own?.peerURLs ?? [] {
-            guard let (other, contact) = await meet(at: url, as: own, timeout: Self.probeTimeout) else { continue }
-            return Meeting.between(own, and: other, contact) == .givesWay(.copy)
-        }
-        return false
     }
 
     // MARK: Meetings

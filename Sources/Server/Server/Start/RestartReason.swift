@@ -18,6 +18,8 @@ package enum RestartReason: Sendable {
     case superseded
     /// The member is an old image from when it was alone. It restarts, and gives way.
     case outgrown
+    /// Another process holds the member's address, or its disk has missed a move. It restarts, and stops or recovers.
+    case addressInDoubt(predatesMove: Bool)
     /// The member waits for data that no member has, and its flags name a new cluster. It restarts, and founds that.
     case nobodyHasData
     /// The member is store-only, and restarts with the servers' new settings.
@@ -38,7 +40,7 @@ extension RestartReason {
         switch self {
         case .signal, .removed, .calledRemoved: true
         case .snapshotReceived, .storeDiffers, .lostLog, .met, .superseded, .outgrown, .nobodyHasData,
-            .settingsChanged:
+            .settingsChanged, .addressInDoubt:
             false
         }
     }

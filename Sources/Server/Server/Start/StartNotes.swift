@@ -26,6 +26,12 @@ final class StartNotes: Sendable {
         var isConfirmed = false
     }
 
+    private struct Duplicate {
+        let member: DuplicateMember
+        let forgottenAt: NIODeadline
+    }
+
+    private let duplicates = Mutex<[Duplicate]>([])
     private let sightings = Mutex<[Sighting]>([])
     private let decided = Mutex(StartReport())
     private let strangers = Mutex<[Stranger]>([])
@@ -34,6 +40,7 @@ final class StartNotes: Sendable {
         var report: StartReport = decided.withLock { $0 }
         report.strangers = strangers.withLock { $0 }.filter { .now() < $0.forgottenAt }.map(\.description).sorted()
         report.rivals = sightings.withLock { $0 }.filter { $0.isConfirmed && .now() < $0.forgottenAt }.map(\.rival)
+        report.duplicates = duplicates.withLock { $0 }.filter { .now() < $0.forgottenAt }.map(\.member)
         return report
     }
 
@@ -58,6 +65,19 @@ final class StartNotes: Sendable {
     }
 
     func forgetRival(at place: String) { sightings.withLock { $0.removeAll { $0.rival.place == place } } }
+
+    /// Returns true if the member was not being reported yet.
+    func noteDuplicate(_ member: DuplicateMember) -> Bool {
+        let now: NIODeadline = .now()
+        let forgottenAt: NIODeadline = now + .minutes(Int64(DuplicateMember.reportedMinutes))
+
+        return duplicates.withLock { duplicates in
+            let isNew: Bool = !duplicates.contains { $0.member.id == member.id && now < $0.forgottenAt }
+            duplicates.removeAll { $0.member.id == member.id }
+            duplicates.append(Duplicate(member: member, forgottenAt: forgottenAt))
+            return isNew
+        }
+    }
 
     func noteIgnoredForce(because reason: String) { decided.withLock { $0.ignoredForce = reason } }
 

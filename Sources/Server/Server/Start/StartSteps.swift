@@ -138,11 +138,24 @@ final class StartSteps {
             start.facts.peers.named = answers
         case (.callers, let proposed?, _):
             start.facts.peers.callers = try StartThread.wait { try await questions.askCallers(as: proposed) }
-        case (.ownAddress, _, let known?):
-            let isTaken: Bool = try StartThread.wait { await questions.isAddressTaken(in: known) }
-            start.facts.peers.ownAddress = isTaken ? .answered : .silent
+        case (.ownAddress, _, let known?): try surveyAddress(in: known)
         case (.callers, nil, _), (.ownAddress, _, nil): invariantFailed("the plan asks \(question) too early")
         }
+    }
+
+    private func surveyAddress(in known: Membership) throws {
+        var own = MemberIntroduction(ofThisProcess: known)
+        own.index = start.facts.disk?.storedIndex ?? .zero
+
+        // After a restart for this check, a shorter wait than the running member's could make it restart for ever.
+        let timeout: TimeAmount = earlier.life == .none ? PeerQuestions.probeTimeout : PeerQuestions.joinTimeout
+        let survey: AddressSurvey = try StartThread.wait { [questions, own] in
+            await questions.complete(AddressSurvey(own), timeout: timeout)
+        }
+
+        start.facts.peers.ownAddress = survey.isAddressTaken ? .answered : .silent
+        start.facts.peers.recordedURLs = survey.recordedURLs
+        start.facts.peers.predatesMove = survey.predatesMove(isLocal: configuration.isLocalPeerURL)
     }
 
     private func note(_ cluster: Membership, countsRepair: Bool) throws {
@@ -178,7 +191,8 @@ final class StartSteps {
         return OpenedMember(
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
             ancestors: restored.map(\.history) + ended.map(\.history),
-            isBeside: start.facts.disk?.markers.contains(.beside) == true)
+            isBeside: start.facts.disk?.markers.contains(.beside) == true,
+            storedAddress: start.facts.storedAddress, trustsItsLog: start.facts.trustsItsLog)
     }
 
     // MARK: The log
