@@ -10,12 +10,16 @@ import Synchronization
 package final class ChildProcess: Sendable {
     package let pid: pid_t
     private let status = Mutex<Int32?>(nil)
+    /// True while the child's own process group may have members.
+    private let hasGroup: Mutex<Bool>
 
     /// Starts `arguments[0]`, which is looked up in `PATH`. Output and errors are appended to files. The child does not
     /// inherit environment variables that begin with `ETCD`. With nil for `errors`, it inherits standard error.
+    ///
+    /// - Parameter hasOwnGroup: starts a new process group, so that signals and `wait` include the child's descendants.
     package init(
         _ arguments: [String], environment extra: [String: String] = [:], input: String = "/dev/null",
-        output: String, errors: String?
+        output: String, errors: String?, hasOwnGroup: Bool = false
     ) throws(ProcessFailure) {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -40,7 +44,15 @@ package final class ChildProcess: Sendable {
         var none = sigset_t()
         sigemptyset(&none)
         posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK))
+        var flags = POSIX_SPAWN_SETSIGMASK
+        if hasOwnGroup {
+            // If this program ignores SIGTERM in order to handle it, a shell script would inherit that for good.
+            var termination = none
+            sigaddset(&termination, SIGTERM)
+            posix_spawnattr_setsigdefault(&attributes, &termination)
+            flags |= POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF
+        }
+        posix_spawnattr_setflags(&attributes, Int16(flags))
         let variables = ProcessInfo.processInfo.environment
             .filter { !$0.key.hasPrefix("ETCD") }
             .merging(["SWIFT_BACKTRACE": "enable=no"]) { $1 }
@@ -58,10 +70,16 @@ package final class ChildProcess: Sendable {
                 isMissingProgram: result == ENOENT && !arguments[0].utf8.contains(UInt8(ascii: "/")))
         }
         self.pid = pid
+        hasGroup = Mutex(hasOwnGroup)
         guardian.watch(pid)
+        if hasOwnGroup { guardian.watch(-pid) }
     }
 
     deinit {
+        if hasGroup.withLock({ $0 }) {
+            kill(-pid, SIGKILL)
+            Guardian.shared.forget(-pid)
+        }
         if exitStatus == nil {
             kill(pid, SIGKILL)
             var raw: Int32 = 0
@@ -83,6 +101,7 @@ package final class ChildProcess: Sendable {
     }
 
     package func signal(_ number: Int32) {
+        if hasGroup.withLock({ $0 && kill(-pid, number) == 0 }) { return }
         status.withLock { status in
             if status == nil { kill(pid, number) }
         }
@@ -101,10 +120,34 @@ package final class ChildProcess: Sendable {
         let deadline = ContinuousClock.now + limit
         var pause = Duration.microseconds(500)
         while true {
-            if let exitStatus { return exitStatus }
+            if let exitStatus, !isGroupRunning { return exitStatus }
             if ContinuousClock.now >= deadline { return nil }
             try? await Task.sleep(for: pause)
             pause = min(pause * 2, .milliseconds(5))
+        }
+    }
+
+    /// True while a process of the child's own group runs. Afterwards the group is forgotten, as its ID may be reused.
+    private var isGroupRunning: Bool {
+        hasGroup.withLock { hasGroup in
+            guard hasGroup else { return false }
+
+            hasGroup = kill(-pid, 0) == 0 && Self.hasLiveMember(group: pid)
+            if !hasGroup { Guardian.shared.forget(-pid) }
+            return hasGroup
+        }
+    }
+
+    /// `kill` also finds zombies, which stay forever in a container without an init process. Source: proc_pid_stat(5).
+    private static func hasLiveMember(group: pid_t) -> Bool {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+        return names.compactMap { pid_t($0) }.filter { getpgid($0) == group }.contains { member in
+            let fields = Shell.read("/proc/\(member)/stat").split(separator: ")").last?.split(separator: " ") ?? []
+            guard fields.count > 17 else { return false }
+
+            let isZombie = fields[0] == "Z"
+            let hasOtherThreads = fields[17] != "1"
+            return !isZombie || hasOtherThreads
         }
     }
 }

@@ -55,6 +55,7 @@ package final class Guardian: Sendable {
     /// Closes the pipe. The shell then ends everything that is still watched.
     deinit { close(descriptor) }
 
+    /// A negative `pid` stands for a process group.
     package func watch(_ pid: pid_t) { send("p \(pid)") }
     package func forget(_ pid: pid_t) { send("-p \(pid)") }
     package func watch(mount folder: String) { send("m \(folder)") }

@@ -40,6 +40,8 @@ package final class ServerProcess: Sendable {
         package var flags: [String] = []
         /// The TLS settings of clients; nil for plain text. The server's own TLS is set by `flags`.
         package var tls: TLSConfiguration?
+        /// True to signal the command's descendants too: see `ChildProcess.init`.
+        package var hasOwnGroup = false
 
         /// A member on free ports that starts a new cluster alone.
         package init(command: [String], folder: String, name: String = "default") throws(ProcessFailure) {
@@ -101,6 +103,9 @@ package final class ServerProcess: Sendable {
 
     package var isRunning: Bool { child.withLock { $0.map { $0.exitStatus == nil } ?? false } }
 
+    /// The exit code, or 128 plus the signal's number; nil until the process has exited.
+    package var exitStatus: Int32? { child.withLock { $0?.exitStatus } }
+
     package var logPath: String { settings.folder + "/log" }
 
     /// The last lines of the log, for a failure's description.
@@ -115,7 +120,8 @@ package final class ServerProcess: Sendable {
         do {
             try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
         } catch { throw ProcessFailure("cannot create \(settings.folder): \(error)") }
-        let process = try ChildProcess(settings.arguments, output: logPath, errors: logPath)
+        let process = try ChildProcess(
+            settings.arguments, output: logPath, errors: logPath, hasOwnGroup: settings.hasOwnGroup)
         child.withLock { $0 = process }
     }
 
@@ -130,6 +136,7 @@ package final class ServerProcess: Sendable {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {
             guard isRunning else { throw ProcessFailure("the server exited while starting\n\(logTail)") }
+            if Task.isCancelled { throw ProcessFailure("cancelled while the server was starting") }
             if await servesRead() { return }
             try? await Task.sleep(for: .milliseconds(10))
         }
