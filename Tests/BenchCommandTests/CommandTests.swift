@@ -34,6 +34,38 @@ struct CommandTests {
         #expect(throws: (any Error).self) { try KeyOptions.parse(["--key-size", "1", "--key-space-size", "37"]) }
     }
 
+    @Test("a comparison never uses a directory that may exist")
+    func workDirectory() throws {
+        let options = try CompareOptions.parse(["--martlet", "a", "--etcd", "b", "--work", "work"])
+        let directories = Set((0..<2).map { _ in options.paths(isMartlet: false).directory })
+        #expect(directories.count == 2 && directories.allSatisfy { $0.hasPrefix("work/etcd-") })
+    }
+
+    @Test("kube deletes no key that another client writes during a run, or after one that was killed")
+    func foreignKeys() async throws {
+        try await withServer { server in
+            let client = try server.client()
+            let log = server.folder.path("bench")
+            let command = [
+                try Binaries.martlet() + "-bench", "kube", "--endpoints", server.endpoint, "--duration", "2m",
+                "--conns", "1", "--clients", "1", "--rate", "100", "--objects", "100",
+            ]
+
+            let bench = try ChildProcess(command, output: log, errors: log)
+            try await eventually("the run writes") { try await client.list("/registry/").count > 70 }
+            _ = try await client.put("/registry/ranges/serviceips", "real")
+            bench.signal(SIGTERM)
+            #expect(await bench.wait(atMost: .seconds(60)) == 128 + SIGTERM)
+            #expect(try await client.list("/registry/").kvs.map(\.value) == [Data("real".utf8)])
+
+            // A killed run of release 0.7.0 has left this key, as a claim to the whole prefix.
+            _ = try await client.put("martlet-bench-kube", "")
+            #expect(try await Shell.run(command).errors.contains("/registry has 1 keys"))
+            #expect(try await client.list("/registry/").count == 1)
+            await client.close()
+        }
+    }
+
     @Test("an interrupted run removes its keys", .timeLimit(.minutes(2)), arguments: [SIGINT, SIGTERM])
     func interrupt(signal: Int32) async throws {
         try await withServer { server in

@@ -7,9 +7,8 @@ import MartletToolSupport
 import NIOCore
 
 extension ServerProcess {
-    /// A server under test, with an empty directory and room for the largest workload.
+    /// A server under test, with a new directory and room for the largest workload.
     convenience init(path: String, directory: String, name: String = "bench") throws(CommandError) {
-        try? FileManager.default.removeItem(atPath: directory)
         do { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) } catch {
             throw .failure("cannot create \(directory): \(error)")
         }

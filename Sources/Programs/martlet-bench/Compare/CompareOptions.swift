@@ -49,9 +49,12 @@ struct CompareOptions: ParsableArguments {
     /// The progress display of the workloads.
     var progress: Progress { json ? .none : .onTerminal() }
 
-    /// The executable of one of the two servers, and the directory for its data.
+    /// The executable of one of the two servers, and a new directory for its data. The name is random, because
+    /// the directory is removed afterwards, and `--work` may contain a real store, as /var/lib does.
     func paths(isMartlet: Bool) -> (path: String, directory: String) {
-        (isMartlet ? martlet : etcd, "\(work)/\(isMartlet ? "martlet" : "etcd")")
+        let name = isMartlet ? "martlet" : "etcd"
+        let suffix = String(UInt64.random(in: 0...UInt64.max), radix: 36)
+        return (isMartlet ? martlet : etcd, "\(work)/\(name)-\(suffix)")
     }
 
     /// Runs the selected workloads on both servers in turn and prints the report. Throws if a workload fails.

@@ -53,6 +53,11 @@ enum RequestBytes {
     /// A `TxnRequest` without compares whose only operation is the encoded `PutRequest`.
     static func txn(put: [UInt8]) -> [UInt8] { unconditional(field: 2, put) }
 
+    /// A `TxnRequest` without compares that deletes these keys. Concatenated messages merge their lists of operations.
+    static func txn(deleting keys: some Sequence<[UInt8]>) -> [UInt8] {
+        keys.flatMap { unconditional(field: 3, delete(key: $0)) }
+    }
+
     private static func unconditional(field: UInt32, _ body: [UInt8]) -> [UInt8] {
         var operation: [UInt8] = []
         appendMessage(field, body, to: &operation)

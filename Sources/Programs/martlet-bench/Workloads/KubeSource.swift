@@ -156,6 +156,14 @@ final class KubeSource: LoadSource {
 
     // MARK: Objects
 
+    /// The keys that this source may have left in the store. An object stays busy if the result of its write is
+    /// unknown.
+    var writtenKeys: [[UInt8]] {
+        objects.indices.flatMap { prefix in
+            objects[prefix].filter { $0.isBusy || $0.modRevision != 0 }.map { key(prefix, $0.number) }
+        }
+    }
+
     static func end(_ prefix: Int) -> [UInt8] {
         var end = prefixes[prefix]
         end[end.count - 1] += 1

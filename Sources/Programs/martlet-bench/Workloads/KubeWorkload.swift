@@ -11,15 +11,15 @@ struct KubeWorkload: Sendable {
     var objects: Int
     /// The stored objects; nil for random bytes.
     var samples: SampleObjects?
-    /// True to delete existing keys under the prefix that are not from an earlier run.
+    /// True to delete existing keys under the prefix.
     var overwrites = false
     /// True to send the writes of a resource on the connection of its watch, as an API server does.
     var hasConnectionPerResource = false
 
-    /// The prefix of all keys except `ownerKey`.
+    /// The prefix of all keys.
     private static let prefix = Array("/registry/".utf8)
-    /// This key exists while the keys under the prefix belong to this workload.
-    private static let ownerKey = Array("martlet-bench-kube".utf8)
+    /// Half of etcd's default limit for the operations of a transaction.
+    private static let deletesPerTxn = 64
 
     /// The watches of one run, one stream each, spread over the connections.
     private struct Watches: Sendable {
@@ -34,22 +34,8 @@ struct KubeWorkload: Sendable {
     }
 
     private func run(_ harness: LoadHarness, _ settings: LoadSettings) async throws(CommandError) -> BenchReport {
-        try await claim(harness)
-        let report: BenchReport
-        do throws(CommandError) { report = try await measure(harness, settings) } catch {
-            try? await release(harness)
-            throw error
-        }
-        try await release(harness)
-        return report
-    }
-
-    private func measure(_ harness: LoadHarness, _ settings: LoadSettings) async throws(CommandError) -> BenchReport {
         // Everything after this revision belongs to this run.
-        harness.target.progress.begin("removing the keys of an earlier run")
-        let revision = try await Self.clear(harness)
-        harness.target.progress.end()
-        let watches = try await openWatches(harness, from: revision + 1)
+        let revision = try await claim(harness)
         let collector = NIOLockedValueBox(KubeSource.Acknowledged())
         // Each event loop has one source for the whole run.
         let sources = try await harness.makeOnLoops { loop in
@@ -59,6 +45,23 @@ struct KubeWorkload: Sendable {
             source.hasConnectionPerResource = hasConnectionPerResource
             return source
         }
+
+        let report: BenchReport
+        do throws(CommandError) {
+            report = try await measure(harness, settings, sources, collector, after: revision)
+        } catch {
+            try? await removeKeys(of: sources, harness)
+            throw error
+        }
+        try await removeKeys(of: sources, harness)
+        return report
+    }
+
+    private func measure(
+        _ harness: LoadHarness, _ settings: LoadSettings, _ sources: [NIOLoopBound<KubeSource>],
+        _ collector: NIOLockedValueBox<KubeSource.Acknowledged>, after revision: Int64
+    ) async throws(CommandError) -> BenchReport {
+        let watches = try await openWatches(harness, from: revision + 1)
         let preload = LoadPlan(
             clientsPerConnection: settings.clients, total: objects / harness.loopCount * harness.loopCount,
             duration: nil)
@@ -82,43 +85,37 @@ struct KubeWorkload: Sendable {
         return report
     }
 
-    /// Deletes the workload's keys, and the key that marks them as the workload's.
-    private func release(_ harness: LoadHarness) async throws(CommandError) {
-        _ = try await Self.clear(harness)
-        _ = try await harness.connection(forStream: 0).callOnce(
-            RPCPath(.deleteRange), RequestBytes.delete(key: Self.ownerKey))
-    }
-
-    /// Claims the keys under the prefix. Throws if other programs have keys there, because the workload would delete
-    /// them.
-    private func claim(_ harness: LoadHarness) async throws(CommandError) {
-        let connection = harness.connection(forStream: 0)
-        func rows(_ key: [UInt8], _ end: [UInt8] = []) async throws(CommandError) -> Int {
-            let reply = try await connection.callOnce(
-                RPCPath(.range), RequestBytes.range(key: key, end: end, limit: 1))
-            guard let range = reply.withUnsafeBytes({ ReplyReader.range($0) }) else {
-                throw .failure("malformed range response")
-            }
-            return range.count
-        }
-        if !overwrites, try await rows(Self.ownerKey) == 0 {
-            let count = try await rows(Self.prefix, KeyRange.prefixEnd(Self.prefix))
-            guard count == 0 else {
-                throw .failure(
-                    "/registry has \(count) keys from other programs, which this workload would delete: choose another "
-                        + "store, or use --overwrite")
+    /// Deletes the workload's keys by name, because an API server may have started meanwhile and uses the same prefix.
+    private func removeKeys(of sources: [NIOLoopBound<KubeSource>], _ harness: LoadHarness) async throws(CommandError) {
+        for source in sources {
+            let keys = await source.onLoop { $0.writtenKeys } ?? []
+            for start in stride(from: 0, to: keys.count, by: Self.deletesPerTxn) {
+                let message = RequestBytes.txn(deleting: keys[start...].prefix(Self.deletesPerTxn))
+                _ = try await harness.connection(forStream: 0).callOnce(RPCPath(.txn), message)
             }
         }
-        _ = try await connection.callOnce(
-            RPCPath(.put), RequestBytes.put(key: Self.ownerKey, value: Array("objects under /registry".utf8)))
     }
 
-    /// Deletes all objects and returns the store's revision.
-    private static func clear(_ harness: LoadHarness) async throws(CommandError) -> Int64 {
-        let message = RequestBytes.delete(key: prefix, end: KeyRange.prefixEnd(prefix))
+    /// Makes sure that the prefix has no keys, and returns the store's revision. The keys of a killed run are not
+    /// exempt, because a real cluster may have been created among them since.
+    private func claim(_ harness: LoadHarness) async throws(CommandError) -> Int64 {
         let connection = harness.connection(forStream: 0)
-        let reply = try await connection.callOnce(RPCPath(.deleteRange), message)
-        return reply.withUnsafeBytes { ReplyReader.header($0) } ?? 0
+        let end = KeyRange.prefixEnd(Self.prefix)
+        if overwrites {
+            _ = try await connection.callOnce(RPCPath(.deleteRange), RequestBytes.delete(key: Self.prefix, end: end))
+        }
+
+        let reply = try await connection.callOnce(
+            RPCPath(.range), RequestBytes.range(key: Self.prefix, end: end, limit: 1))
+        guard let range = reply.withUnsafeBytes({ ReplyReader.range($0) }) else {
+            throw .failure("malformed range response")
+        }
+        guard range.rows == 0 else {
+            throw .failure(
+                "/registry has \(range.count) keys, which may belong to a Kubernetes cluster: choose another store. "
+                    + "If they are only from a run that was killed, --overwrite deletes them all")
+        }
+        return range.revision
     }
 
     private func openWatches(_ harness: LoadHarness, from revision: Int64) async throws(CommandError) -> Watches {
