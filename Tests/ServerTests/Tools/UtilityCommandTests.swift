@@ -75,9 +75,10 @@ extension ServerTests {
                 for text in ["Compacted with", "Defragmented", "writes/s"] { #expect(result.output.contains(text)) }
                 let check = try start("check perf --duration 1h", at: server)
                 try await eventually("the check writes") { try await client.list("/").count > 1 }
+                _ = try await client.put("/etcdctl-check-perf/foreign", "v")
                 check.signal(SIGTERM)
                 #expect(await check.wait(atMost: .seconds(60)) == 128 + SIGTERM)
-                #expect(try await client.list("/").count == 1)
+                #expect(try await client.list("/").kvs.map(\.value) == [Data("v".utf8), Data("v".utf8)])
             }
         }
 

@@ -16,8 +16,10 @@ struct CheckLoad: Sendable {
     private let clients: [EtcdClient]
     private let group: any EventLoopGroup
     private let keys: (key: Data, end: Data)
+    /// The start of this run's keys after the prefix. Another client may begin to use the prefix during the run.
+    private let runName = Data((String(UInt64.random(in: 0...UInt64.max), radix: 16) + "/").utf8)
 
-    /// Runs `body` if the prefix has no keys. Deletes the prefix afterwards, also after an error or a signal.
+    /// Runs `body` if the prefix has no keys. Deletes the run's keys afterwards, also after an error or a signal.
     static func run<Value: Sendable>(
         prefix: String, _ options: CheckOptions, _ global: GlobalOptions, _ body: (CheckLoad) async throws -> Value
     ) async throws -> Value {
@@ -75,7 +77,7 @@ struct CheckLoad: Sendable {
                             try? await Task.pause(for: max(.zero, span * number / count - elapsed))
                         }
                         if Interruption.isRaised { return }
-                        let name = Data(String(UInt64.random(in: 0...UInt64.max), radix: 16).utf8)
+                        let name = runName + Data(String(UInt64.random(in: 0...UInt64.max), radix: 16).utf8)
                         request.key = keys.key + name + Data(count: keyBytes - name.count)
                         let began = ContinuousClock.now
                         do {
@@ -95,7 +97,10 @@ struct CheckLoad: Sendable {
     }
 
     private func cleanUp(_ options: CheckOptions) async throws {
-        let revision = try await clients[0].deleteRange(.with { ($0.key, $0.rangeEnd) = keys }).header.revision
+        var request = Etcdserverpb_DeleteRangeRequest()
+        request.key = keys.key + runName
+        request.rangeEnd = Data(KeyRange.prefixEnd(Array(request.key)))
+        let revision = try await clients[0].deleteRange(request).header.revision
         Interruption.endIfRaised()
         if options.autoCompact {
             Self.print(["Compacting with revision \(revision)"])
