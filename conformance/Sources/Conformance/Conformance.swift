@@ -6,6 +6,7 @@
 /// Invariants:
 /// - A case writes only keys that begin with its own prefix. Its keys, leases and streams are removed when it ends,
 ///   even after a failure. Cases that affect more (compactions, alarms, a full store) run on a private server.
+///   `RequestGuard` enforces this for every request, whatever the case declares.
 /// - A case that fails on a real etcd is wrong if its source is etcd's documentation.
 ///
 /// File format: `cases/<area>/*.yaml`, described in `conformance/README.md` and read by `CaseFile`.
@@ -39,7 +40,7 @@ package enum Suite {
     static var codeCases: [Case] {
         KVCases.all + RevisionCases.all + WatchCases.all + LeaseCases.all + MaintenanceCases.all + ClusterCases.all
             + LimitCases.all + TransportCases.all + HTTPCases.all + TLSCases.all + ConcurrencyCases.all
-            + GuaranteeCases.all + FaultCases.all + KubernetesCases.all
+            + GuaranteeCases.all + FaultCases.all + KubernetesCases.all + KubernetesObjectCases.all
     }
 }
 

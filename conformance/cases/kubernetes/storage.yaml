@@ -98,11 +98,11 @@ cases:
     doc: The next page begins at the last key plus a zero byte, at the first page's revision; count also includes the rows that remain after it [client, List with limit and continue]
     steps:
       - {put: {pods/a: "1", pods/b: "2", pods/c: "3", pods/d: "4", pods/e: "5"}, save: {rev: header.revision}}
-      - {call: KV/Range, request: {key: pods/, range_end: {$prefixEnd: pods/}, limit: 2}, response: {header: {revision: $rev}, kvs: [{key: pods/a}, {key: pods/b}], count: 5}}
+      - {call: KV/Range, request: {key: pods/, range_end: {$prefixEnd: pods/}, limit: 2}, response: {header: {revision: $rev}, kvs: [{key: pods/a}, {key: pods/b}], count: 5, more: true}}
       - delete: pods/c
       - put: {pods/bb: "6", pods/d: "7"}
       - {call: KV/Range, request: {key: "pods/b\0", range_end: {$prefixEnd: pods/}, limit: 2, revision: $rev}, response: {kvs: [{key: pods/c, value: "3"}, {key: pods/d, value: "4"}], count: 3}}
-      - {call: KV/Range, request: {key: "pods/d\0", range_end: {$prefixEnd: pods/}, limit: 2, revision: $rev}, response: {kvs: [{key: pods/e}], count: 1}}
+      - {call: KV/Range, request: {key: "pods/d\0", range_end: {$prefixEnd: pods/}, limit: 2, revision: $rev}, response: {kvs: [{key: pods/e}], count: 1, more: false}}
 
   - name: count
     doc: A count is a count-only Range of the prefix, and is exact [client, Count]
