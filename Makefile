@@ -192,6 +192,8 @@ check: format test-build
 # incremental and unoptimised. Tests that start servers get the programs of that build.
 CHOSEN  := $(subst $(comma), ,$(T))
 STARTED := $(if $(filter $(NETWORK) $(SUITES) $(SERVERS) $(FIRST_STEPS),$(CHOSEN)),martlet martletctl) \
+    $(if $(filter ConformanceTests,$(CHOSEN)),martlet-conformance) \
+    $(if $(filter BenchCommandTests,$(CHOSEN)),martlet-bench) \
     $(if $(filter SimulatorTests,$(CHOSEN)),martlet-simulate)
 .PHONY: quick quick-build
 quick: quick-build

@@ -334,7 +334,7 @@ let package = Package(
             "martlet-conformance",
             [
                 "MartletClient", "MartletConformance", "MartletIOInterfaces", "MartletSystemIO",
-                "MartletTransportSecurity", arguments,
+                "MartletTransportSecurity", "MartletVersioning", arguments,
             ],
             in: "conformance/Sources"),
 
@@ -423,7 +423,7 @@ let package = Package(
             "ConformanceTests",
             [
                 "MartletClient", "MartletConformance", "MartletConformanceRuns", "MartletEtcdAPI", "MartletPrimitives",
-                "MartletTestSupport", "MartletTransport", "MartletWire", nio, posix, protobuf,
+                "MartletServerProcesses", "MartletTestSupport", "MartletTransport", "MartletWire", nio, posix, protobuf,
             ]),
         library("MartletConformanceRuns", ["MartletConformance"], in: "Tests"),
         tests("ConformanceUnitTests", ["MartletConformance", "MartletPrimitives"]),

@@ -11,22 +11,23 @@ package enum QuickRun {
     /// unoptimised build they take tens of seconds. `make conformance` runs them.
     private static let slow = [
         "expir", "kept-alive", "survives", "not-before", "killed", "thousand", "starvation", "large-answer",
-        "message-bytes", "paused-process", "not-enough-started",
+        "message-bytes", "paused-process", "not-enough-started", "deletion-is-not-dropped",
     ]
+
+    package static func isSlow(_ id: String) -> Bool { slow.contains { id.contains($0) } }
 
     /// Distributes the cases over several runs at the same time, each with its own servers. Returns the number of
     /// passed cases.
     package static func passed(
-        _ program: String, _ server: String, areas: Set<String> = [], runs: Int = 1
+        _ program: String, _ server: String, areas: Set<String> = [], runs: Int = 1,
+        where isIncluded: (Case) -> Bool = { _ in true }
     ) async throws -> Int {
-        let cases = try Suite.load(directory: casesDirectory).filter { item in
-            !Self.slow.contains { item.id.contains($0) }
-        }
+        let cases = try Suite.load(directory: casesDirectory).filter { !isSlow($0.id) && isIncluded($0) }
         let launcher = try ServerLauncher(command: program)
         defer { launcher.discard() }
         var options = RunOptions()
         options.launcher = launcher
-        options.areas = areas
+        options.selection.areas = areas
         options.deviations = try Deviations(
             file: casesDirectory + "/../deviations.yaml", server: server)
         return try await withThrowingTaskGroup(of: RunReport.self) { [options] group in
@@ -44,6 +45,7 @@ package enum QuickRun {
     }
 
     package static func expectSuccess(_ report: RunReport) {
+        #expect(report.stopReason == nil)
         for result in report.results {
             if case .failed(let message) = result.outcome { Issue.record("\(result.id): \(message)") }
         }

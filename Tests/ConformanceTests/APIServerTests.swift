@@ -67,7 +67,7 @@ extension ConformanceTests {
             let proxy = try await MutationProxy.start(toPort: server.clientPort, recorder)
             var options = RunOptions()
             options.target = Target(endpoints: [proxy.endpoint])
-            options.areas = ["kubernetes"]
+            options.selection.areas = ["kubernetes"]
             options.isExclusive = true
             // This slow case has the requests of the one on duplicates.
             let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter {

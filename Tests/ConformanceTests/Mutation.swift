@@ -6,11 +6,15 @@ import Synchronization
 
 /// A mutation: a change of requests, responses, errors or streams.
 struct Mutation: Sendable {
+    typealias Read = @Sendable (Etcdserverpb_RangeRequest) async throws -> Etcdserverpb_RangeResponse
+
     let name: String
-    /// The areas in which a case must detect the mutation.
+    /// The areas in which a case must detect the mutation on etcd; empty if only `kubernetes` is tried.
     let areas: Set<String>
     var onRequest: @Sendable (String, [UInt8]) -> [UInt8]? = { _, _ in nil }
     var onReply: @Sendable (String, [UInt8], [UInt8]) -> [UInt8]? = { _, _, _ in nil }
+    /// Changes the response of a Range with the help of further reads.
+    var onRange: (@Sendable (Etcdserverpb_RangeRequest, inout Etcdserverpb_RangeResponse, Read) async throws -> Void)?
     var onInstead: @Sendable (String, [UInt8]) -> [UInt8]? = { _, _ in nil }
     var onStatus: @Sendable (RPCStatus) -> RPCStatus? = { _ in nil }
     /// Creates the state for one watch stream: a function that changes each response.
@@ -31,6 +35,15 @@ struct Mutation: Sendable {
     func instead(_ method: String, _ request: [UInt8]) -> [UInt8]? { onInstead(method, request) }
     func status(_ status: RPCStatus) -> RPCStatus { onStatus(status) ?? status }
     func isRepeated(_ method: String) -> Bool { method == repeatedMethod }
+
+    /// The reply after `onRange`; nil if that does not apply.
+    func rangeReply(_ method: String, _ request: [UInt8], _ reply: [UInt8], read: Read) async throws -> [UInt8]? {
+        guard method == Self.range, let onRange else { return nil }
+
+        var response = try Etcdserverpb_RangeResponse(serializedBytes: reply)
+        try await onRange(Etcdserverpb_RangeRequest(serializedBytes: request), &response, read)
+        return try response.serializedBytes() as [UInt8]
+    }
 
     func makeStream(_ method: String) -> StreamMutation {
         StreamMutation(method: method, watch: onWatch?(), keepAlive: onKeepAlive)
@@ -120,6 +133,8 @@ final class Counter: Sendable {
 /// Remembers earlier values by key.
 final class Memory<Element: Sendable>: Sendable {
     private let value = Mutex<[[UInt8]: Element]>([:])
+
+    subscript(key: [UInt8]) -> Element? { value.withLock { $0[key] } }
 
     /// Stores `element` under `key` and returns the previous element.
     func exchange(_ key: [UInt8], _ element: Element) -> Element? {

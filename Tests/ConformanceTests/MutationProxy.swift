@@ -1,5 +1,6 @@
 import Foundation
 import MartletClient
+import MartletEtcdAPI
 import MartletPrimitives
 import MartletTestSupport
 import MartletTransport
@@ -83,7 +84,11 @@ private final class ProxyDispatcher: RPCDispatcher {
                 }
                 var reply = try await upstream.unary(path, request, deadline: deadline)
                 if mutation.isRepeated(method) { reply = try await upstream.unary(path, request, deadline: deadline) }
-                let response = mutation.reply(method, request, reply)
+                let changed = try? await mutation.rangeReply(method, request, reply) { further in
+                    try await Etcdserverpb_RangeResponse(
+                        serializedBytes: upstream.unary(path, further.serializedBytes()))
+                }
+                let response = changed ?? mutation.reply(method, request, reply)
                 call.eventLoop.execute { call.reply(response) }
             } catch {
                 let status = mutation.status(error)

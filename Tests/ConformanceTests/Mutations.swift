@@ -5,11 +5,11 @@ import SwiftProtobuf
 
 extension Mutation {
     /// All mutations that the suite must detect.
-    static let all: [Mutation] = reads + writes + errors + watches + others
+    static let all: [Mutation] = reads + writes + errors + watches + others + ofDatabases
 
     private static let put = "/etcdserverpb.KV/Put"
-    private static let txn = "/etcdserverpb.KV/Txn"
-    private static let range = "/etcdserverpb.KV/Range"
+    static let txn = "/etcdserverpb.KV/Txn"
+    static let range = "/etcdserverpb.KV/Range"
 
     private static let reads: [Mutation] = [
         Mutation("count one too many", in: "kv") {

@@ -11,10 +11,11 @@ import Testing
 
 extension ConformanceTests {
     @Suite("against servers", .serialized) struct RunTests {
-        @Test("Martlet passes the suite")
+        /// `SafetyTests` runs the other cases.
+        @Test("Martlet passes the cases that need a private server")
         func martlet() async throws {
             let program = try Binaries.martlet()
-            #expect(try await QuickRun.passed("env SWIFT_BACKTRACE=enable=no \(program)", "martlet", runs: 4) >= 300)
+            #expect(try await QuickRun.passed(program, "martlet", runs: 4, where: \.needsOwnServer) >= 100)
         }
 
         @Test("the reference passes the suite, so the cases are right")
@@ -32,7 +33,7 @@ extension ConformanceTests {
             defer { launcher.discard() }
             var options = RunOptions()
             options.launcher = launcher
-            options.filters = ["not-enough-started-members"]
+            options.selection.filters = ["not-enough-started-members"]
             let report = try await Runner(try Suite.load(directory: ConformanceTests.casesDirectory), options: options)
                 .run()
             QuickRun.expectSuccess(report)
@@ -47,7 +48,7 @@ extension ConformanceTests {
             var options = RunOptions()
             options.launcher = launcher
             options.memberCount = 3
-            options.filters = [
+            options.selection.filters = [
                 "graceful-restart", "paused-process", "add-and-remove-learner", "request-bytes-flag", "tls/alpn",
             ]
             let report = try await Runner(
@@ -81,7 +82,7 @@ extension ConformanceTests {
                 request.action = .activate
                 request.alarm = .nospace
                 request.memberID = try await context.status().header.memberID
-                let _: Etcdserverpb_AlarmResponse = try await context.call(RPCPath(.alarm), request)
+                let _: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), request)
                 throw CaseFailure("half way")
             }
             let never = Case("kv", "never", doc: "It is not begun") { _ in throw CaseFailure("it was begun") }
@@ -109,7 +110,7 @@ extension ConformanceTests {
             try await context.put("data", "kept")
             var options = RunOptions()
             options.target = Target(endpoints: server.target.endpoints)
-            options.areas = ["kv", "txn", "lease"]
+            options.selection.areas = ["kv", "txn", "lease"]
             let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter { !$0.id.contains("expir") }
             let report = try await Runner(cases, options: options).run()
             #expect(report.count("pass") > 50)
@@ -130,7 +131,7 @@ extension CaseContext {
         }.kvs.map { String(decoding: $0.key, as: UTF8.self) }
         #expect(rows == keys)
         let leases: Etcdserverpb_LeaseLeasesResponse = try await call(
-            RPCPath("/etcdserverpb.Lease/LeaseLeases"), Etcdserverpb_LeaseLeasesRequest())
+            Method(.leaseLeases), Etcdserverpb_LeaseLeasesRequest())
         #expect(leases.leases.isEmpty)
     }
 }

@@ -66,6 +66,13 @@ extension ConformanceUnitTests {
                 "steps: [{call: KV/Nothing}]", "steps: [{call: KV/Put, response: {rows: []}}]",
                 "steps: [{nonsense: 1}]",
                 "steps: [{put: {a: 1}, reqest: {}}]", "needs: [nothing]", "level: '4.1'", "colour: red",
+                "steps: [{call: KV/Range, response: {kv: null}}]", "steps: [{call: KV/Range, request: {limt: null}}]",
+                "steps: [{call: KV/Range, response: {kvs: {$each: {count: null}}}}]",
+                "steps: [{call: KV/Put, error: {mesage: null}}]",
+                "steps: [{call: KV/Put, response: $a}]\n    rows: [{a: {prevKv: null}}]",
+                "steps: [{watch: w}, {events: w, list: [{prev_kvs: null}]}]",
+                "steps: [{http: POST /v3/kv/txn, json: {suceeded: null}}]",
+                "steps: [{http: GET /health, json: {raeson: null}}]",
             ])
         func mistakes(line: String) throws {
             let hasSteps = line.hasPrefix("steps")

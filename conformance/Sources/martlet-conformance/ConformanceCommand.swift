@@ -5,6 +5,7 @@ import MartletConformance
 import MartletIOInterfaces
 import MartletSystemIO
 import MartletTransportSecurity
+import MartletVersioning
 
 /// The command line of the conformance suite.
 struct ConformanceCommand: AsyncParsableCommand {
@@ -13,9 +14,10 @@ struct ConformanceCommand: AsyncParsableCommand {
         abstract: "Checks, case by case, whether a server has the semantics of the etcd v3 API.",
         discussion: """
             Runs against any endpoint, with key prefixes of its own. Cases that compact, fill or kill a server run \
-            only on servers that --server-command starts, or on the endpoints when they are --exclusive. Exits with 1 \
-            when a required case fails, with 2 when it could not run.
+            only on servers that --server-command starts, or on the endpoints when they are --exclusive and have no \
+            foreign keys. Exits with 1 when a required case fails, with 2 when it could not run.
             """,
+        version: "martlet-conformance \(Release.version)",
         subcommands: [RunCommand.self, ListCommand.self, MatrixCommand.self], defaultSubcommand: RunCommand.self)
 
     /// Runs the command from the command line and ends the process with its exit status.
@@ -36,7 +38,8 @@ struct ConformanceCommand: AsyncParsableCommand {
 
 /// The option for the directory of the case files.
 struct CasesOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The directory of the case files.", valueName: "directory"))
+    @Option(
+        help: ArgumentHelp("The directory of the case files, in place of the shipped ones.", valueName: "directory"))
     var cases: String?
 
     /// Loads the cases from the given directory. Without one it takes those that were shipped with the program, in the
@@ -69,6 +72,9 @@ struct ChoiceOptions: ParsableArguments {
         help: ArgumentHelp("Only cases whose name contains this text; may be repeated.", valueName: "text"))
     var filters: [String] = []
 
+    @Flag(help: "Each --case is the whole name of a case.")
+    var exact = false
+
     @Option(help: "Cases that hold at this API level (3.4, 3.5, 3.6, 3.7); default: what the server's version claims.")
     var level: String?
 
@@ -78,9 +84,15 @@ struct ChoiceOptions: ParsableArguments {
         return parsed
     }
 
-    func checkAreas() throws {
+    func selection() throws -> Selection {
         for area in areas where !Suite.areas.contains(area) {
             throw SuiteError("there is no area \(area); areas: \(Suite.areas.joined(separator: ", "))")
         }
+
+        var selection = Selection()
+        selection.areas = Set(areas)
+        selection.filters = filters
+        selection.isExact = exact
+        return selection
     }
 }

@@ -10,12 +10,7 @@ struct ListCommand: AsyncParsableCommand {
     @OptionGroup var casesOption: CasesOption
 
     func run() async throws {
-        try choice.checkAreas()
-        let level = try choice.parsedLevel()
-        let cases = try casesOption.load().filter { item in
-            if let level, item.level > level || item.until.map({ $0 < level }) ?? false { return false }
-            return item.isChosen(areas: choice.areas, filters: choice.filters)
-        }
+        let cases = try choice.selection().apply(to: casesOption.load(), level: choice.parsedLevel())
         for item in cases {
             let needs = item.needs.map(\.rawValue).sorted().joined(separator: ",")
             print("\(item.id)\t\(item.level)\t\(needs)\t\(item.doc)")

@@ -4,6 +4,7 @@ import FoundationEssentials
 import Glibc
 import MartletClient
 import MartletConformance
+import MartletSystemIO
 import MartletTransportSecurity
 import Synchronization
 
@@ -23,7 +24,7 @@ struct RunCommand: AsyncParsableCommand {
     var serverCommand: String?
     @Option(help: "Members of a cluster that --server-command starts in place of --endpoints.")
     var members = 1
-    @Flag(help: "The endpoints serve nothing else: run cases on them that disturb other users.")
+    @Flag(help: "The endpoints serve nothing else: run cases on them that disturb other users, if the store is empty.")
     var exclusive = false
     @Option(help: "How to write the report: table, json, junit or markdown.")
     var format = "table"
@@ -33,6 +34,8 @@ struct RunCommand: AsyncParsableCommand {
     var deviations: String?
     @Option(help: "The name of the server's entry in the --deviations file.")
     var server: String?
+    @Option(help: ArgumentHelp("Waits at least this long for each response or event.", valueName: "seconds"))
+    var timeout = 60
     @Flag(help: "Stop at the first failure.")
     var failFast = false
     @Flag(help: "No progress display.")
@@ -41,19 +44,20 @@ struct RunCommand: AsyncParsableCommand {
     @OptionGroup var casesOption: CasesOption
 
     func run() async throws {
-        let isSuccess: Bool
+        let result: RunReport
         do {
-            isSuccess = try await check()
+            result = try await check()
         } catch let interruption as Interruption {
             throw ExitCode(128 + interruption.signal)
         } catch {
             printError("martlet-conformance: \(error)\n")
             throw ExitCode(2)
         }
-        if !isSuccess { throw ExitCode(1) }
+        if result.hasRequiredFailure { throw ExitCode(1) }
+        if !result.isSuccess { throw ExitCode(2) }
     }
 
-    private func check() async throws -> Bool {
+    private func check() async throws -> RunReport {
         guard let format = ReportFormat(rawValue: format) else {
             throw SuiteError("\(format) is not a report format: use table, json, junit or markdown")
         }
@@ -63,32 +67,46 @@ struct RunCommand: AsyncParsableCommand {
         let launcher = try serverCommand.map { try ServerLauncher(command: $0) }
         options.launcher = launcher
         defer { launcher?.discard() }
+
+        let writer = ReportWriter(format: format, path: report)
         let running = Task { [options, quiet] in
             let display = ProgressDisplay(isQuiet: quiet)
             defer { display.finish() }
-            return try await Runner(cases, options: options) { display.show($0, $1, $2, $3) }.run()
+            return try await Runner(cases, options: options) { report, caseCount, next in
+                writer.update(report, of: caseCount)
+                display.show(report.results.count, caseCount, report.results.last, next)
+            }.run()
         }
-        let signals = Interruption.Watch(launcher) { running.cancel() }
+
+        // The report comes first, because the clean-up may wait for a server that hangs.
+        let signals = Interruption.Watch(launcher) {
+            writer.writeInterrupted()
+            running.cancel()
+        }
         defer { signals.end() }
-        let result: RunReport
-        do {
-            result = try await running.value
-        } catch {
-            if let signal = signals.received { throw Interruption(signal: signal) }
-            throw error
-        }
+
+        let ending = await running.result
         if let signal = signals.received {
-            printError("interrupted; until then: \(result.summary)\n")
+            writer.writeInterrupted()
             throw Interruption(signal: signal)
         }
-        let text = result.text(format)
-        if let report {
-            try Data(text.utf8).write(to: URL(fileURLWithPath: report))
-            printError(result.summary + "\n")
-        } else {
-            print(text, terminator: "")
-        }
-        return result.isSuccess
+        let result = try ending.get()
+        try writer.write(result)
+        return result
+    }
+
+    /// The words of a command that tests the same server in the same way.
+    private var repeatCommand: [String] {
+        let values = [
+            ("--endpoints", endpoints), ("--cacert", cacert), ("--cert", cert), ("--key", key),
+            ("--server-command", serverCommand), ("--level", choice.level), ("--cases", casesOption.cases),
+        ]
+        var words = [ProcessArguments.programPath]
+        for case (let name, let value?) in values { words += [name, value] }
+        if members > 1 { words += ["--members", "\(members)"] }
+        if exclusive { words.append("--exclusive") }
+        if .seconds(timeout) != RunOptions().patience { words += ["--timeout", "\(timeout)"] }
+        return words
     }
 
     /// Checks before the run that the report can be written.
@@ -106,7 +124,6 @@ struct RunCommand: AsyncParsableCommand {
     }
 
     private func makeOptions() throws -> RunOptions {
-        try choice.checkAreas()
         var options = RunOptions()
         options.isExclusive = exclusive
         guard 1...7 ~= members else { throw SuiteError("--members must be from 1 to 7") }
@@ -115,8 +132,10 @@ struct RunCommand: AsyncParsableCommand {
         }
         options.memberCount = members
         options.level = try choice.parsedLevel()
-        options.areas = Set(choice.areas)
-        options.filters = choice.filters
+        options.selection = try choice.selection()
+        guard 1...3600 ~= timeout else { throw SuiteError("--timeout must be from 1 to 3600 seconds") }
+        options.patience = .seconds(timeout)
+        options.command = repeatCommand
         options.stopsAtFirstFailure = failFast
         if let deviations {
             guard let server else { throw SuiteError("--deviations needs --server, which names an entry of that file") }
@@ -211,4 +230,4 @@ final class ProgressDisplay {
 }
 
 /// Writes to standard error, without a buffer.
-private func printError(_ text: String) { _ = write(STDERR_FILENO, text, text.utf8.count) }
+func printError(_ text: String) { _ = write(STDERR_FILENO, text, text.utf8.count) }

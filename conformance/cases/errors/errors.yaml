@@ -106,7 +106,7 @@ cases:
       - {row: range-count, method: KV/Range, request: {key: a, range_end: z, count_only: true, revision: 999999999999}}
       - {row: range-serializable, method: KV/Range, request: {key: a, serializable: true, revision: 999999999999}}
       - {row: txn, method: KV/Txn, request: {success: [{request_range: {key: a, revision: 999999999999}}]}}
-      - {row: compact, method: KV/Compact, request: {revision: 999999999999}}
+      - {row: compact, needs: private, method: KV/Compact, request: {revision: 999999999999}}
       - {row: hash, method: Maintenance/HashKV, request: {revision: 999999999999}}
     vars: {code: OUT_OF_RANGE, text: "etcdserver: mvcc: required revision is a future revision"}
     steps:
@@ -133,6 +133,7 @@ cases:
 
   - name: member-not-found
     doc: ErrGRPCMemberNotFound, NOT_FOUND "member not found" [rpctypes]
+    needs: private
     rows:
       - {row: remove, method: Cluster/MemberRemove, request: {ID: 12345}}
       - {row: update, method: Cluster/MemberUpdate, request: {ID: 12345, peerURLs: ["http://127.0.0.1:1"]}}
@@ -143,6 +144,7 @@ cases:
 
   - name: member-bad-urls
     doc: ErrGRPCMemberBadURLs, INVALID_ARGUMENT "given member URLs are invalid" [rpctypes]
+    needs: private
     rows:
       - {row: add-none, method: Cluster/MemberAdd, request: {peerURLs: []}}
       - {row: add-no-scheme, method: Cluster/MemberAdd, request: {peerURLs: ["127.0.0.1:2380"]}}
@@ -156,6 +158,7 @@ cases:
 
   - name: not-a-learner
     doc: ErrGRPCMemberNotLearner, FAILED_PRECONDITION "can only promote a learner member" [rpctypes]
+    needs: private
     vars: {code: FAILED_PRECONDITION, text: "etcdserver: can only promote a learner member", method: Cluster/MemberPromote, request: {ID: $member}}
     steps:
       - {call: Maintenance/Status, save: {member: header.member_id}}
@@ -163,7 +166,7 @@ cases:
 
   - name: bad-leader-transferee
     doc: ErrGRPCBadLeaderTransferee, FAILED_PRECONDITION "bad leader transferee" [rpctypes]
-    needs: single
+    needs: [single, private]
     vars: {code: FAILED_PRECONDITION, text: "etcdserver: bad leader transferee", method: Maintenance/MoveLeader, request: {targetID: 12345}}
     steps:
       - {call: $method, request: $request, error: {code: $code, message: $text}}

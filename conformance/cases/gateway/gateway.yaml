@@ -14,7 +14,7 @@ cases:
     rows:
       - {row: argument, path: /v3/kv/range, body: {}, status: 400, code: 3, text: "etcdserver: key is not provided"}
       - {row: not-found, path: /v3/lease/revoke, body: {ID: 7777777}, status: 404, code: 5, text: "etcdserver: requested lease not found"}
-      - {row: range, path: /v3/kv/compaction, body: {revision: 1000000000}, status: 400, code: 11, text: "etcdserver: mvcc: required revision is a future revision"}
+      - {row: range, needs: private, path: /v3/kv/compaction, body: {revision: 1000000000}, status: 400, code: 11, text: "etcdserver: mvcc: required revision is a future revision"}
       - {row: unknown, path: /v3/election/leader, body: {name: a}, status: 500, code: 2, text: "election: no leader"}
     steps:
       - {http: "POST ${path}", body: $body, status: $status, json: {code: $code, message: $text}}

@@ -6,8 +6,6 @@ cases:
     doc: A request may have 1.5 MiB as a log entry; larger ones are refused with INVALID_ARGUMENT [--max-request-bytes]
     rows: [{row: 1-MiB, size: 1048576}, {row: 1572000, size: 1572000}, {row: 1572700, size: 1572700}]
     steps:
-      - {call: KV/Put, request: {key: {$raw: a}, value: {$repeat: x, $count: 1}}}
-      - {call: KV/DeleteRange, request: {key: {$raw: a}}}
       - {call: KV/Put, request: {key: a, value: {$repeat: x, $count: $size}}, response: {header: {revision: {$gt: 1}}}}
 
   - name: request-bytes-above

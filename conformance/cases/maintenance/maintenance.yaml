@@ -135,6 +135,7 @@ cases:
 
   - name: hash-kv-of-a-compacted-revision
     doc: A revision keeps its hash when it is compacted [etcd 3.7, TestVerifyHashKVAfterCompactAndDefrag]
+    needs: private
     level: "3.7"
     steps:
       - {put: {a: ["1", "2"], b: "1"}}

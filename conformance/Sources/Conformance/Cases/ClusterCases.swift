@@ -20,7 +20,7 @@ enum ClusterCases {
         Case(
             "cluster", "not-leader",
             doc: "Only the leader accepts MoveLeader; others return FAILED_PRECONDITION \"not leader\" "
-                + "[rpctypes ErrGRPCNotLeader]", needs: [.cluster]
+                + "[rpctypes ErrGRPCNotLeader]", needs: [.cluster, .private]
         ) { context in
             for endpoint in context.target.endpoints.indices {
                 let status = try await context.status(endpoint: endpoint)
@@ -30,7 +30,7 @@ enum ClusterCases {
                 try await context.expectError(.failedPrecondition, "etcdserver: not leader", "MoveLeader at a follower")
                 {
                     let _: Etcdserverpb_MoveLeaderResponse = try await context.call(
-                        RPCPath(.moveLeader), request, endpoint: endpoint)
+                        Method(.moveLeader), request, endpoint: endpoint)
                 }
                 return
             }
@@ -38,7 +38,7 @@ enum ClusterCases {
         Case(
             "cluster", "move-leader",
             doc: "MoveLeader makes the named member the leader, and no acknowledged write is lost "
-                + "[rpc.proto, Maintenance.MoveLeader]", needs: [.cluster], body: moveLeader),
+                + "[rpc.proto, Maintenance.MoveLeader]", needs: [.cluster, .private], body: moveLeader),
         Case(
             "cluster", "members-agree",
             doc: "Every member lists the same members [rpc.proto, Cluster.MemberList]", needs: [.cluster]
@@ -46,7 +46,7 @@ enum ClusterCases {
             var lists: Set<Set<UInt64>> = []
             for endpoint in context.target.endpoints.indices {
                 let response: Etcdserverpb_MemberListResponse = try await context.call(
-                    RPCPath(.memberList), Etcdserverpb_MemberListRequest(), endpoint: endpoint)
+                    Method(.memberList), Etcdserverpb_MemberListRequest(), endpoint: endpoint)
                 lists.insert(Set(response.members.map(\.id)))
             }
             try context.expectEqual(lists.count, 1, "different lists of members")
@@ -111,7 +111,7 @@ enum ClusterCases {
             var request = Etcdserverpb_MoveLeaderRequest()
             request.targetID = others[round % others.count]
             let _: Etcdserverpb_MoveLeaderResponse = try await context.call(
-                RPCPath(.moveLeader), request, endpoint: leaderEndpoint)
+                Method(.moveLeader), request, endpoint: leaderEndpoint)
             let status = try await context.status(endpoint: leaderEndpoint)
             try context.expectEqual(status.leader, request.targetID, "leader afterwards")
             try await Task.sleep(for: .milliseconds(200))

@@ -20,8 +20,8 @@ enum ConcurrencyCases {
             Case(
                 "concurrency", "revisions-are-the-order[\(clients)]",
                 doc:
-                    "The revisions in the responses to \(clients) clients agree with the order in time, the values that "
-                    + "were read, and a watch of all keys [api_guarantees, strict serializability]",
+                    "The revisions in the responses to \(clients) clients agree with the order in time, the values "
+                    + "that were read, and a watch of all keys [api_guarantees, strict serializability]",
                 timeout: .seconds(120)
             ) { context in try await revisions(context, clients: clients) }
         } + [
@@ -65,9 +65,12 @@ enum ConcurrencyCases {
         }
         for (key, entries) in Dictionary(grouping: history.all, by: { $0.key }) {
             let operations = entries.map(\.operation)
+            // Any history of failed calls is linearizable.
+            try context.expect(operations.contains { $0.end != nil }, "every operation on \(key) has failed")
             try context.expect(
                 RegisterChecker.isLinearizable(operations),
-                "the \(operations.count) operations on \(key) have no order that explains their responses")
+                "the \(operations.count) operations on \(key) have no order that explains their responses: "
+                    + operations.map { "\($0.kind)" }.joined(separator: ", "))
         }
     }
 

@@ -42,7 +42,7 @@ enum FaultCases {
             try await kill(context, rounds: 4) { context, _ in
                 Task {
                     let _: Etcdserverpb_DefragmentResponse? = try? await context.call(
-                        RPCPath(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(2))
+                        Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(2))
                 }
                 try? await Task.sleep(for: .milliseconds(10))
             }

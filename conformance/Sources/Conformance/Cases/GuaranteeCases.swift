@@ -43,7 +43,7 @@ enum GuaranteeCases {
         await load.run(writers: 8, count: 200)
         let current = try await context.revision()
         for round in 0..<5 {
-            let watch = WatchReader(try await context.open(RPCPath(.watch), endpoint: round))
+            let watch = WatchReader(try await context.open(Method(.watch), endpoint: round))
             try await watch.create(context.watchRequest("none") { $0.watchID = 1 })
             try await watch.send(context.watchRequest("load/", from: first) { $0.watchID = 2 })
             for _ in 0..<10 { try await watch.requestProgress() }
@@ -64,6 +64,15 @@ enum GuaranteeCases {
     private static let thousandKeys: @Sendable (CaseContext) async throws -> Void = { context in
         let watch = try await context.watch("events/")
         let lease = try await context.grant(ttl: 4)
+        // The lease must outlast the writes, however long they take.
+        let renewing = Task {
+            while true {
+                try await Task.sleep(for: .seconds(1))
+                _ = try await LeaseCases.keepAlive(lease, at: context.endpoint, context)
+            }
+        }
+        defer { renewing.cancel() }
+
         try await withThrowingTaskGroup(of: Void.self) { group in
             for writer in 0..<10 {
                 group.addTask {
@@ -74,6 +83,8 @@ enum GuaranteeCases {
             }
             try await group.waitForAll()
         }
+        renewing.cancel()
+
         _ = try await watch.events(1000)
         let response = try await watch.nextResponse(within: .seconds(20))
         try context.expectEqual(response.events.count, 1000, "events in the response")

@@ -17,7 +17,7 @@ enum KVCases {
                 let revision = try await context.put("a", "\(number)")
                 var request = Etcdserverpb_RangeRequest()
                 request.key = context.key("a")
-                let reply = try await other.unary(RPCPath(.range), try request.serializedBytes())
+                let reply = try await other.unary(Method(.range), try request.serializedBytes())
                 let response = try Etcdserverpb_RangeResponse(serializedBytes: reply)
                 try context.expectEqual(response.kvs.first?.modRevision, revision, "mod revision on another connection")
             }
@@ -36,7 +36,7 @@ enum KVCases {
     private static let rangeStream: @Sendable (CaseContext) async throws -> Void = { context in
         for number in 0..<300 { try await context.put("k\(1000 + number)", String(repeating: "x", count: 2000)) }
         let unary = try await context.list()
-        let stream = try await context.open(RPCPath(.rangeStream))
+        let stream = try await context.open(Method(.rangeStream))
         try await stream.send(try context.listRequest().serializedBytes())
         stream.finish()
         var rows: [Mvccpb_KeyValue] = []

@@ -12,6 +12,10 @@ import NIOCore
 enum KubernetesCases {
     static let all: [Case] = [
         Case(
+            "kubernetes", "idle-watch-progress",
+            doc: "A watch without events reports the store's revision on request, so that its cache can serve a "
+                + "consistent list [kine commits c40fead and 0dc5b17]", body: idleProgress),
+        Case(
             "kubernetes", "progress-every-100-ms",
             doc: "While four clients write, progress requests every 100 ms get a response, and never too early "
                 + "[kubernetes, consistent reads from cache; etcd#15220]", timeout: .seconds(60), body: progress),
@@ -45,6 +49,21 @@ enum KubernetesCases {
                 + "[kubernetes, errors.go and watcher.go; 410 Gone]", needs: [.private], timeout: .seconds(120),
             body: compactedHistory),
     ]
+
+    private static let idleProgress: @Sendable (CaseContext) async throws -> Void = { context in
+        let watch = try await context.watch("pods/") { $0.progressNotify = true }
+        let wanted = try await context.put("services/a")
+
+        // A store may ignore a request, or report an older revision. The API server asks again every 100 ms.
+        let deadline = ContinuousClock.now + Duration.seconds(3).patient
+        var reported: Int64 = 0
+        while reported < wanted, ContinuousClock.now < deadline {
+            try await watch.requestProgress()
+            try await Task.sleep(for: .milliseconds(100))
+            reported = try await watch.next(within: .zero)?.header.revision ?? reported
+        }
+        try context.expectEqual(reported, wanted, "the revision of the progress response")
+    }
 
     private static let progress: @Sendable (CaseContext) async throws -> Void = { context in
         let watch = try await context.watch("load/") { $0.progressNotify = true }
@@ -182,9 +201,9 @@ enum KubernetesCases {
         let revision = try await context.put("a")
         var read = Etcdserverpb_RangeRequest()
         read.key = key
-        let known: Etcdserverpb_RangeResponse = try await context.call(RPCPath(.range), read)
+        let known: Etcdserverpb_RangeResponse = try await context.call(Method(.range), read)
         let version = known.kvs.first?.version ?? 0
-        let watch = WatchReader(try await context.open(RPCPath(.watch)))
+        let watch = WatchReader(try await context.open(Method(.watch)))
         var create = Etcdserverpb_WatchCreateRequest()
         create.key = key
         create.startRevision = known.header.revision

@@ -85,7 +85,7 @@ enum LeaseCases {
             request.id = lease
             request.keys = true
             let response: Etcdserverpb_LeaseTimeToLiveResponse = try await context.call(
-                RPCPath(.leaseTimeToLive), request)
+                Method(.leaseTimeToLive), request)
             try context.expect(response.ttl > 0 && response.ttl <= 61, "TTL after the restart: \(response.ttl)")
             try context.expectEqual(response.keys, [context.key("a")], "keys after the restart")
             let revision = try await context.revoke(lease)
@@ -94,8 +94,8 @@ enum LeaseCases {
     ]
 
     /// The TTL in a member's response to one keep-alive.
-    private static func keepAlive(_ lease: Int64, at endpoint: Int, _ context: CaseContext) async throws -> Int64 {
-        let stream = try await context.open(RPCPath(.leaseKeepAlive), endpoint: endpoint)
+    static func keepAlive(_ lease: Int64, at endpoint: Int, _ context: CaseContext) async throws -> Int64 {
+        let stream = try await context.open(Method(.leaseKeepAlive), endpoint: endpoint)
         defer { stream.cancel() }
         var request = Etcdserverpb_LeaseKeepAliveRequest()
         request.id = lease

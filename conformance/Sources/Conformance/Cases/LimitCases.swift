@@ -26,12 +26,12 @@ enum LimitCases {
             "limits", "many-connections",
             doc: "The server serves hundreds of connections at the same time [op-guide/performance]"
         ) { context in
-            var channels: [RPCChannel] = []
+            var channels: [Connection] = []
             for number in 0..<200 { channels.append(try await context.connect(number)) }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for channel in channels {
                     group.addTask {
-                        _ = try await channel.unary(RPCPath(.range), try context.listRequest("none").serializedBytes())
+                        _ = try await channel.unary(Method(.range), try context.listRequest("none").serializedBytes())
                     }
                 }
                 try await group.waitForAll()
@@ -44,7 +44,7 @@ enum LimitCases {
             let channel = try await context.connect()
             let request: [UInt8] = try context.listRequest("none").serializedBytes()
             try await withThrowingTaskGroup(of: Void.self) { group in
-                for _ in 0..<1000 { group.addTask { _ = try await channel.unary(RPCPath(.range), request) } }
+                for _ in 0..<1000 { group.addTask { _ = try await channel.unary(Method(.range), request) } }
                 try await group.waitForAll()
             }
         },
@@ -58,7 +58,7 @@ enum LimitCases {
         }
         try context.expectEqual(
             refusal, RPCStatus(.resourceExhausted, "etcdserver: mvcc: database space exceeded"), "the refusal")
-        let response: Etcdserverpb_AlarmResponse = try await context.call(RPCPath(.alarm), Etcdserverpb_AlarmRequest())
+        let response: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), Etcdserverpb_AlarmRequest())
         try context.expectEqual(response.alarms.map(\.alarm), [.nospace], "the alarms")
         let errors = try await context.status().errors
         try context.expect(errors.contains { $0.contains("NOSPACE") }, "Status.errors are \(errors)")
@@ -77,12 +77,12 @@ enum LimitCases {
         try context.expect(deleted.deleted > 20, "deleted \(deleted.deleted) keys of a full store")
         try await context.compact(deleted.revision, isPhysical: true)
         let _: Etcdserverpb_DefragmentResponse = try await context.call(
-            RPCPath(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
+            Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
         var disarm = Etcdserverpb_AlarmRequest()
         disarm.action = .deactivate
         disarm.alarm = .nospace
         disarm.memberID = try await context.status().header.memberID
-        let _: Etcdserverpb_AlarmResponse = try await context.call(RPCPath(.alarm), disarm)
+        let _: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), disarm)
         let deadline = ContinuousClock.now + Duration.seconds(20).patient
         while true {
             do throws(RPCStatus) {

@@ -44,7 +44,7 @@ enum MaintenanceCases {
             let writing = Task { await load.run(writers: 3, count: 200) }
             for _ in 0..<3 {
                 let _: Etcdserverpb_DefragmentResponse = try await context.call(
-                    RPCPath(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
+                    Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
                 try await Task.sleep(for: .milliseconds(50))
             }
             await writing.value
@@ -68,7 +68,7 @@ enum MaintenanceCases {
                 // A member may be slightly behind; this read waits until it has caught up.
                 _ = try await context.revision(endpoint: endpoint)
                 let response: Etcdserverpb_HashKVResponse = try await context.call(
-                    RPCPath(.hashKV), request, endpoint: endpoint)
+                    Method(.hashKV), request, endpoint: endpoint)
                 hashes.insert(response.hash)
             }
             try context.expectEqual(hashes.count, 1, "different hashes")
@@ -90,7 +90,7 @@ enum MaintenanceCases {
 
     /// Reads a whole snapshot and checks the number of remaining bytes in each part.
     private static func read(_ context: CaseContext) async throws -> [UInt8] {
-        let stream = try await context.open(RPCPath(.snapshot))
+        let stream = try await context.open(Method(.snapshot))
         try await stream.send(try Etcdserverpb_SnapshotRequest().serializedBytes())
         stream.finish()
         var bytes: [UInt8] = []

@@ -71,7 +71,7 @@ enum TLSCases {
                 try context.expect(try await inner.get("b").kvs.first?.value == large, "1 MB over TLS")
                 let health = try await server.target.http("/health")
                 try context.expectEqual(health.status, 200, "status of /health over TLS")
-                await inner.cleanUp()
+                await inner.disconnect()
             }
         },
         Case(
@@ -146,8 +146,9 @@ enum TLSCases {
             try await body(files, server)
             await server.discard()
         } catch {
+            let crash = server.hasCrashed ? CaseFailure("the server has crashed; \(error)\n\(server.lastOutput)") : nil
             await server.discard()
-            throw error
+            throw crash ?? error
         }
     }
 

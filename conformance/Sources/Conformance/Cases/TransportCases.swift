@@ -16,7 +16,7 @@ enum TransportCases {
             doc: "A stream ends with DEADLINE_EXCEEDED when its deadline has passed [gRPC deadlines]"
         ) { context in
             let channel = try await context.connect()
-            let stream = MessageStream(channel.stream(RPCPath(.watch), deadline: .now() + .milliseconds(400)))
+            let stream = channel.stream(Method(.watch), deadline: .now() + .milliseconds(400))
             // The watch is usually created before the deadline.
             try? await WatchReader(stream).send(context.watchRequest("a"))
             var item = await stream.next(within: .seconds(5).patient)
@@ -50,11 +50,11 @@ enum TransportCases {
             let request: [UInt8] = try context.listRequest("none").serializedBytes()
             let channel = try await context.connect()
             for _ in 0..<100 {
-                let call = Task { try await channel.unary(RPCPath(.range), request) }
+                let call = Task { try await channel.unary(Method(.range), request) }
                 call.cancel()
                 _ = try? await call.value
             }
-            _ = try await channel.unary(RPCPath(.range), request, deadline: .now() + .seconds(5).patient)
+            _ = try await channel.unary(Method(.range), request, deadline: .now() + .seconds(5).patient)
         },
         Case(
             "transport", "malformed-message",
@@ -63,10 +63,10 @@ enum TransportCases {
             let channel = try await context.connect()
             for bytes: [UInt8] in [[0xff, 0xff, 0xff], [0x0a, 0x7f, 0x00], [0x08]] {
                 try await context.expectError(.internal, nil, "a malformed message") {
-                    _ = try await channel.unary(RPCPath(.put), bytes)
+                    _ = try await channel.unary(Method(.range), bytes)
                 }
             }
-            _ = try await channel.unary(RPCPath(.range), try context.listRequest("none").serializedBytes())
+            _ = try await channel.unary(Method(.range), try context.listRequest("none").serializedBytes())
         },
         Case(
             "transport", "unknown-fields",
@@ -75,7 +75,7 @@ enum TransportCases {
             var request: [UInt8] = try context.listRequest("none").serializedBytes()
             // Field 1000, a varint; field 1001, five bytes.
             request += [0xc0, 0x3e, 0x01, 0xca, 0x3e, 0x05, 1, 2, 3, 4, 5]
-            _ = try await context.target.unary(RPCPath(.range), request, endpoint: context.endpoint)
+            _ = try await context.target.unary(Method(.range), request, endpoint: context.endpoint)
         },
         Case(
             "transport", "garbage",
@@ -123,7 +123,7 @@ enum TransportCases {
             "transport", "half-closed-unary",
             doc: "A unary call gets a response after the client's last message [gRPC]"
         ) { context in
-            let stream = try await context.open(RPCPath(.range))
+            let stream = try await context.open(Method(.range))
             try await stream.send(try context.listRequest("none").serializedBytes())
             stream.finish()
             guard case .message? = await stream.next(within: .seconds(5).patient) else {
@@ -141,7 +141,7 @@ enum TransportCases {
             for number in 0..<20 {
                 let channel = try await context.connect(number)
                 let request: [UInt8] = try context.listRequest("none").serializedBytes()
-                _ = try await channel.unary(RPCPath(.range), request)
+                _ = try await channel.unary(Method(.range), request)
                 await channel.close()
             }
         },
@@ -166,14 +166,15 @@ enum TransportCases {
         }
         var configuration = ClientConfiguration()
         configuration.compressesRequests = true
-        let channel = try await RPCChannel.connect(
+        let compressing = try await RPCChannel.connect(
             to: .tcp(host: host, port: port), on: MultiThreadedEventLoopGroup.singleton, configuration: configuration)
+        let channel = Connection(compressing, context.target.requestGuard)
         var request = Etcdserverpb_PutRequest()
         request.key = context.key("a")
         request.value = Data(repeating: 7, count: 10_000)
         do throws(RPCStatus) {
             let message: [UInt8] = (try? request.serializedBytes()) ?? []
-            _ = try await channel.unary(RPCPath(.put), message)
+            _ = try await channel.unary(Method(.put), message)
         } catch {
             await channel.close()
             guard error.code == .unimplemented, error.message.contains("gzip") else {

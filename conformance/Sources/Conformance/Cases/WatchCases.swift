@@ -36,8 +36,8 @@ enum WatchCases {
         Case(
             "watch", "thousands-of-events",
             doc: "Thousands of older events arrive completely and in order [api_guarantees, reliable]",
-            timeout: .seconds(120),
-            body: thousands),
+            // A store that commits one write at a time, in 50 ms, needs over four minutes.
+            timeout: .seconds(360), body: thousands),
         Case(
             "watch", "large-history-in-one-go",
             doc: "Without fragment, a response may be larger than the request limit, and is complete [rpc.proto, "
@@ -200,7 +200,7 @@ enum WatchCases {
         await writing.run(writers: 8, count: 250)
         let current = try await context.revision()
         for round in 0..<6 {
-            let stream = try await context.open(RPCPath(.watch), endpoint: round)
+            let stream = try await context.open(Method(.watch), endpoint: round)
             let watch = WatchReader(stream)
             try await watch.send(context.watchRequest("load/", from: first))
             for _ in 0..<20 { try await watch.requestProgress() }
@@ -268,30 +268,25 @@ enum WatchCases {
 
     private static let slowReader: @Sendable (CaseContext) async throws -> Void = { context in
         let channel = try await context.connect()
-        var request = Etcdserverpb_WatchRequest()
-        request.createRequest = context.watchRequest("k")
         // Nothing reads this stream. After 64 unread responses the client no longer extends its flow-control window.
-        let slow = channel.stream(RPCPath(.watch))
-        try await slow.send(try request.serializedBytes())
-        _ = try await slow.next()
+        let slow = WatchReader(channel.stream(Method(.watch), isPaused: true))
+        try await slow.send(context.watchRequest("k", from: try await context.revision() + 1))
         let fast = try await context.watch("k", on: channel)
         let value = Data(count: 50_000)
         for number in 0..<200 {
             try await context.put("k", value)
             if number % 20 == 0 {
                 let reply = try await channel.unary(
-                    RPCPath(.range), try context.listRequest("none").serializedBytes(),
+                    Method(.range), try context.listRequest("none").serializedBytes(),
                     deadline: .now() + .seconds(5).patient)
                 try context.expect(!reply.isEmpty, "a read on the slow reader's connection")
             }
         }
         try context.expectEqual(try await fast.events(200).count, 200, "events of the watch that is read")
+
+        slow.stream.resume()
         var log = WatchLog()
-        while log.eventCount < 200 {
-            guard let message = try await slow.next() else { throw CaseFailure("the slow stream has ended") }
-            try log.take(try Etcdserverpb_WatchResponse(serializedBytes: message))
-        }
-        slow.cancel()
+        while log.eventCount < 200 { try log.take(try await slow.nextResponse()) }
     }
 
     private static let manyWatchers: @Sendable (CaseContext) async throws -> Void = { context in
@@ -311,7 +306,7 @@ enum WatchCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 3) }
         defer { load.stop() }
-        let stream = WatchReader(try await context.open(RPCPath(.watch)))
+        let stream = WatchReader(try await context.open(Method(.watch)))
         for id in Int64(1)...20 {
             try await stream.send(context.watchRequest("load/") { $0.watchID = id })
             try await Task.sleep(for: .milliseconds(5))
@@ -333,7 +328,7 @@ enum WatchCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 3) }
         defer { load.stop() }
-        let stream = WatchReader(try await context.open(RPCPath(.watch)))
+        let stream = WatchReader(try await context.open(Method(.watch)))
         for id in Int64(1)...40 {
             try await stream.send(context.watchRequest("load/", from: id % 2 == 0 ? first : 0) { $0.watchID = id })
         }

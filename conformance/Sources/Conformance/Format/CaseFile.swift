@@ -59,12 +59,15 @@ enum CaseFile {
             try Step(step, location: "\(location): step \(index + 1)")
         }
         let scope = Scope(prefix: "", variables: variables)
-        // A row may set the level and the documentation of its own case.
+        var fields = FieldCheck(scope)
+        try fields.check(parsed)
+
+        // A row may set the level, the needs and the documentation of its own case.
         let level = try self.level(variables["level"] ?? inherited("level"), location)
         let until = try self.level(variables["until"] ?? inherited("until"), location)
         return Case(
             area, name, doc: try scope.evaluate(doc).text ?? doc, level: level ?? .v34, until: until,
-            needs: try needs(inherited("needs"), location),
+            needs: try needs(variables["needs"] ?? inherited("needs"), location),
             serverFlags: (inherited("flags")?.list ?? []).compactMap(\.text),
             isRequired: inherited("required")?.bool ?? true,
             timeout: .seconds(Int64(inherited("timeout")?.integer ?? 60))

@@ -1,27 +1,46 @@
 import FoundationEssentials
 import MartletClient
 import MartletEtcdAPI
-package import MartletTransport
-import MartletWire
+import MartletTransport
+package import MartletWire
 import SwiftProtobuf
 
 /// A method of the API, with its name in case files: `KV/Range`.
 package struct Method: Sendable {
     package let name: String
-    package let path: RPCPath
-    package let isStream: Bool
-    let encodeJSON: @Sendable (String) throws -> [UInt8]
-    let decodeMessage: @Sendable ([UInt8]) throws -> Value
+    let path: RPCPath
+    /// Nil for the methods that no server implements.
+    let rpc: MartletWire.RPCMethod?
+    let requestType: any Message.Type
+    let responseType: any Message.Type
+
+    package init(_ rpc: MartletWire.RPCMethod) {
+        guard let method = Self.byRPC[rpc] else { preconditionFailure("the table of methods lacks \(rpc)") }
+        self = method
+    }
+
+    /// The method behind a path of the JSON gateway, which may have a query.
+    init?(gatewayTarget target: String) {
+        let parts = target.prefix { $0 != "?" }.split(separator: "/")
+        let path = "/v3/" + parts.dropFirst().joined(separator: "/")
+        guard parts.first?.hasPrefix("v3") == true, let rpc = MartletWire.RPCMethod(gatewayPath: path) else {
+            return nil
+        }
+        self.init(rpc)
+    }
 
     /// Encodes a request. Throws if it names a field that the message does not have.
     package func encode(_ request: Value) throws -> [UInt8] {
-        do { return try encodeJSON(request.json) } catch {
+        do { return try requestType.init(jsonString: request.json).serializedBytes() } catch {
             throw SuiteError("\(name): \(request): \(error)")
         }
     }
 
     /// Decodes a response as a tree, with bytes fields decoded from base64.
-    package func decode(_ message: [UInt8]) throws -> Value { try decodeMessage(message) }
+    package func decode(_ message: [UInt8]) throws -> Value { try decode(message, as: responseType) }
+
+    func describe(request: [UInt8]) -> String { name + " " + describe(request, as: requestType) }
+    func describe(response: [UInt8]) -> String { describe(response, as: responseType) }
 
     /// The method that a case file calls `name`.
     package static func named(_ name: String) throws -> Method {
@@ -29,31 +48,32 @@ package struct Method: Sendable {
         return method
     }
 
-    private init<Request: Message, Response: Message>(
-        _ method: MartletWire.RPCMethod, _ request: Request.Type, _ response: Response.Type
-    ) {
-        let description = method.description
-        let service = "\(description.service)".split(separator: ".").last ?? ""
-        self.init(
-            "\(service)/\(description.name)", RPCPath(method), request, response,
-            isStream: description.streaming != .unary)
+    private init(_ rpc: MartletWire.RPCMethod, _ request: any Message.Type, _ response: any Message.Type) {
+        let service = "\(rpc.description.service)".split(separator: ".").last ?? ""
+        self.init("\(service)/\(rpc.description.name)", RPCPath(rpc), request, response, rpc: rpc)
     }
 
-    private init<Request: Message, Response: Message>(
-        _ name: String, _ path: RPCPath, _: Request.Type, _: Response.Type, isStream: Bool = false
+    private init(
+        _ name: String, _ path: RPCPath, _ request: any Message.Type, _ response: any Message.Type,
+        rpc: MartletWire.RPCMethod? = nil
     ) {
         self.name = name
         self.path = path
-        self.isStream = isStream
-        encodeJSON = { text in try Request(jsonString: text).serializedBytes() }
-        decodeMessage = { bytes in
-            var options = JSONEncodingOptions()
-            options.preserveProtoFieldNames = true
-            options.alwaysPrintInt64sAsNumbers = true
-            let response = try Response(serializedBytes: bytes)
-            let json: [UInt8] = try response.jsonUTF8Bytes(options: options)
-            return Method.withBytes(try Value(json: json), field: nil, method: name)
-        }
+        self.rpc = rpc
+        requestType = request
+        responseType = response
+    }
+
+    private func decode(_ bytes: [UInt8], as type: any Message.Type) throws -> Value {
+        var options = JSONEncodingOptions()
+        options.preserveProtoFieldNames = true
+        options.alwaysPrintInt64sAsNumbers = true
+        let json: [UInt8] = try type.init(serializedBytes: bytes).jsonUTF8Bytes(options: options)
+        return Method.withBytes(try Value(json: json), field: nil, method: name)
+    }
+
+    private func describe(_ bytes: [UInt8], as type: any Message.Type) -> String {
+        (try? decode(bytes, as: type).description) ?? "malformed: \(Value.readable(bytes))"
     }
 
     /// Decodes the base64 text of bytes fields.
@@ -68,6 +88,9 @@ package struct Method: Sendable {
         default: return value
         }
     }
+
+    private static let byRPC = Dictionary(
+        uniqueKeysWithValues: all.values.compactMap { method in method.rpc.map { ($0, method) } })
 
     private static let all: [String: Method] = {
         var methods: [Method] = [

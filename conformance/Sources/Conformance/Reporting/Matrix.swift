@@ -47,6 +47,9 @@ package struct Matrix {
             text += "\(report.count("pass")) | \(report.count("FAIL")) | \(report.count("deviates")) | "
             text += "\(report.count("skip")) |\n"
         }
+        for (name, report) in columns {
+            if let reason = report.stopReason { text += "\n**\(name):** \(reason)\n" }
+        }
         return text + "\n"
     }
 

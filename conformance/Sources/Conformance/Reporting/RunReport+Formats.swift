@@ -28,7 +28,9 @@ extension RunReport {
             text += "\n\(pad(result.outcome.word, 9)) \(result.id)\(result.isRequired ? "" : " (not required)")\n"
             if case .skipped = result.outcome {} else { text += "          \(result.doc)\n" }
             text += "          \(result.outcome.message)\n"
+            for line in result.details where result.outcome.isFailure { text += "          \(line)\n" }
         }
+        if let stopReason { text += "\n\(stopReason)\n" }
         return text + "\n" + summary + "\n"
     }
 
@@ -51,13 +53,24 @@ extension RunReport {
             } else if !result.outcome.message.isEmpty {
                 fields.append(field("message", .text(result.outcome.message)))
             }
+            if !result.calls.isEmpty {
+                let calls = result.calls.map {
+                    [field("request", .text($0.request)), field("response", .text($0.response))]
+                }
+                fields.append(field("calls", .list(calls.map { .map($0) })))
+            }
+            if let output = result.serverOutput { fields.append(field("server_output", .text(output))) }
+            if let command = result.command { fields.append(field("command", .text(command))) }
             return .map(fields)
         }
-        return Value.map([
+
+        var fields = [
             field("version", .text(version)), field("level", .text(level.description)),
             field("members", .integer(Int128(memberCount))), field("endpoints", .list(endpoints.map { .text($0) })),
             field("results", .list(items)),
-        ]).json + "\n"
+        ]
+        if let stopReason { fields.append(field("stopped", .text(stopReason))) }
+        return Value.map(fields).json + "\n"
     }
 
     /// Reads a report in the format `json`. Throws `SuiteError`.
@@ -69,6 +82,7 @@ extension RunReport {
         self.init(
             endpoints: root["endpoints"]?.list?.compactMap(\.text) ?? [], version: version, level: level,
             memberCount: Int(root["members"]?.integer ?? 1))
+        stopReason = root["stopped"]?.text
         results = try items.map { item in
             guard let id = item["id"]?.text, let word = item["outcome"]?.text,
                 let level = item["level"]?.text.flatMap({ Level($0) })
@@ -105,20 +119,27 @@ extension RunReport {
         }
         let failures = results.count { if case .failed = $0.outcome { true } else { false } }
         var text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
-        text += "<testsuite name=\"conformance\" tests=\"\(results.count)\" failures=\"\(failures)\" "
-        text += "skipped=\"\(results.count - failures - count("pass"))\">\n"
+        // An incomplete run has one more test, with an error, so that no CI system shows it as a success.
+        let errors = stopReason == nil ? 0 : 1
+        text += "<testsuite name=\"conformance\" tests=\"\(results.count + errors)\" failures=\"\(failures)\" "
+        text += "skipped=\"\(results.count - failures - count("pass"))\" errors=\"\(errors)\">\n"
         for result in results {
             let name = String(result.id.dropFirst(result.area.count + 1))
             text += "  <testcase classname=\"\(result.area)\" name=\"\(escaped(name))\" "
             text += "time=\"\(Format.fixed(result.seconds, 3))\""
             switch result.outcome {
             case .passed: text += "/>\n"
-            case .failed(let message):
+            case .failed(let problem):
+                let message = ([problem] + result.details).joined(separator: "\n")
                 text +=
                     ">\n    <failure message=\"\(escaped(result.doc))\">\(escaped(message))</failure>\n  </testcase>\n"
             case .deviates, .skipped:
                 text += ">\n    <skipped message=\"\(escaped(result.outcome.message))\"/>\n  </testcase>\n"
             }
+        }
+        if let stopReason {
+            text += "  <testcase classname=\"run\" name=\"complete\">\n"
+            text += "    <error message=\"\(escaped(stopReason))\"/>\n  </testcase>\n"
         }
         return text + "</testsuite>\n"
     }
@@ -128,6 +149,13 @@ extension RunReport {
         for result in results {
             let remark = result.outcome == .passed ? "" : Matrix.cell(result.outcome.message)
             text += "| `\(result.id)` | \(result.level) | \(result.outcome.word) | \(remark) |\n"
+        }
+        if let stopReason { text += "\n**\(stopReason)**\n" }
+
+        for result in results where result.outcome.isFailure {
+            text += "\n## `\(result.id)`\n\n\(result.doc)\n\n"
+            let message = result.outcome.message.split(separator: "\n").map(String.init)
+            for line in message + result.details { text += "    \(line)\n" }
         }
         return text
     }

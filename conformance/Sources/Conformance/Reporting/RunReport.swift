@@ -6,6 +6,8 @@ package enum Outcome: Sendable, Equatable {
     case deviates(String, reason: String)
     case skipped(String)
 
+    package var isFailure: Bool { if case .failed = self { true } else { false } }
+
     /// One word for tables.
     package var word: String {
         switch self {
@@ -34,17 +36,30 @@ package struct CaseResult: Sendable {
     package let doc: String
     package let level: Level
     package let isRequired: Bool
-    package let outcome: Outcome
-    package let seconds: Double
+    package var outcome: Outcome
+    package var seconds = 0.0
+    /// The last calls before a failure, the oldest first.
+    package var calls: [Exchange] = []
+    /// The server's last output, if it may have crashed or hung.
+    package var serverOutput: String?
+    /// The shell command that repeats a failed case alone.
+    package var command: String?
 
-    init(_ item: Case, _ outcome: Outcome, seconds: Double) {
+    /// The lines that explain a failure, after its message.
+    var details: [String] {
+        var lines = calls.flatMap { ["request:  \($0.request)", "response: \($0.response)"] }
+        if let serverOutput { lines.append(serverOutput) }
+        if let command { lines.append("repeat:   \(command)") }
+        return lines.flatMap { $0.split(separator: "\n").map(String.init) }
+    }
+
+    init(_ item: Case, _ outcome: Outcome) {
         id = item.id
         area = item.area
         doc = item.doc
         level = item.level
         isRequired = item.isRequired
         self.outcome = outcome
-        self.seconds = seconds
     }
 
     init(id: String, area: String, doc: String, level: Level, isRequired: Bool, outcome: Outcome, seconds: Double) {
@@ -66,6 +81,8 @@ package struct RunReport: Sendable {
     package var level: Level
     package var memberCount: Int
     package var results: [CaseResult] = []
+    /// A sentence that says why the run has stopped early; nil if it is complete.
+    package var stopReason: String?
 
     package init(endpoints: [String], version: String, level: Level, memberCount: Int) {
         self.endpoints = endpoints
@@ -76,12 +93,14 @@ package struct RunReport: Sendable {
 
     package func count(_ word: String) -> Int { results.count { $0.outcome.word == word } }
 
-    /// True if all required cases passed or deviated in an accepted way.
-    package var isSuccess: Bool {
-        !results.contains { result in
-            if case .failed = result.outcome { result.isRequired } else { false }
-        }
+    package mutating func stop(because reason: String, of caseCount: Int) {
+        stopReason = "The run stopped after \(results.count) of \(caseCount) cases, because \(reason)."
     }
+
+    package var hasRequiredFailure: Bool { results.contains { $0.outcome.isFailure && $0.isRequired } }
+
+    /// True if the run is complete, and all required cases passed or deviated in an accepted way.
+    package var isSuccess: Bool { stopReason == nil && !hasRequiredFailure }
 
     package var summary: String {
         let seconds = results.reduce(0) { $0 + $1.seconds }

@@ -66,6 +66,9 @@ package struct Case: Sendable {
 
     /// True if the case needs a private server.
     var needsOwnServer: Bool { !needs.isDisjoint(with: [.private, .fresh, .process]) }
+
+    /// True if the case needs a server that the suite starts for it alone.
+    var needsNewServer: Bool { !needs.isDisjoint(with: [.fresh, .process]) }
 }
 
 /// An API level, such as 3.5. A case is required from its level on.
@@ -93,6 +96,8 @@ package struct Level: Sendable, Hashable, Comparable, CustomStringConvertible {
 /// The failure of a case: the server did not behave as expected.
 package struct CaseFailure: Error, Sendable, CustomStringConvertible {
     package let description: String
+    /// The calls that led to the failure. They are captured here, because other tasks of the case may go on.
+    let calls = Transcript.current?.lastCalls ?? []
 
     package init(_ description: String) { self.description = description }
 }

@@ -9,31 +9,37 @@ import MartletWire
 extension CaseContext {
     static let watchMetadata = [("hasleader", "true")]
 
+    /// No other client writes these keys, so only a broken store has conflicts without end.
+    private static let attemptsMax = 10
+    private static let endlessConflict = RPCStatus(.aborted, "a write at the revision that was just read keeps failing")
+
     /// Reads the key, and creates or updates it. Returns the revision.
     func createOrUpdate(_ put: Etcdserverpb_PutRequest, endpoint: Int? = nil) async throws(RPCStatus) -> Int64 {
         var operation = Etcdserverpb_RequestOp()
         operation.requestPut = put
-        while true {
+        for _ in 0..<Self.attemptsMax {
             let known = try await read(put.key, endpoint: endpoint).kvs.first?.modRevision ?? 0
             let response = try await write(operation, put.key, ifAt: known, endpoint: endpoint)
             if response.succeeded { return response.header.revision }
         }
+        throw Self.endlessConflict
     }
 
     /// Reads the key, and deletes it if it exists. Returns the revision and the number of deleted keys.
     func deleteObject(_ key: Data, endpoint: Int? = nil) async throws(RPCStatus) -> (revision: Int64, deleted: Int64) {
-        while true {
+        for _ in 0..<Self.attemptsMax {
             let found = try await read(key, endpoint: endpoint)
             guard let known = found.kvs.first?.modRevision else { return (found.header.revision, 0) }
             let response = try await write(.delete(key), key, ifAt: known, endpoint: endpoint)
             if response.succeeded { return (response.header.revision, 1) }
         }
+        throw Self.endlessConflict
     }
 
     /// Deletes the keys of the case one by one. Stops at the first error.
     func deleteObjects() async {
         guard let rows = try? await list().kvs else { return }
-        for row in rows {
+        for row in rows where row.key.starts(with: prefix.utf8) {
             guard (try? await write(.delete(row.key), row.key, ifAt: row.modRevision)) != nil else { return }
         }
     }
@@ -54,6 +60,6 @@ extension CaseContext {
         var request = Etcdserverpb_RangeRequest()
         request.key = key
         request.limit = 1
-        return try await call(RPCPath(.range), request, endpoint: endpoint)
+        return try await call(Method(.range), request, endpoint: endpoint)
     }
 }

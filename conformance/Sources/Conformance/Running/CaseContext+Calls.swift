@@ -12,10 +12,10 @@ package func prefixEnd(_ prefix: String) -> [UInt8] { KeyRange.prefixEnd(Array(p
 extension CaseContext {
     /// Makes a unary call at the case's endpoint. Throws `RPCStatus`.
     package func call<Request: Message, Response: Message>(
-        _ path: RPCPath, _ request: Request, endpoint: Int? = nil, timeout: TimeAmount = Target.callTimeout,
+        _ method: Method, _ request: Request, endpoint: Int? = nil, timeout: TimeAmount = Target.callTimeout,
         _: Response.Type = Response.self
     ) async throws(RPCStatus) -> Response {
-        try await target.call(path, request, endpoint: endpoint ?? self.endpoint, timeout: timeout)
+        try await target.call(method, request, endpoint: endpoint ?? self.endpoint, timeout: timeout)
     }
 
     /// The full key for a name within the case.
@@ -40,7 +40,7 @@ extension CaseContext {
         request.value = value
         request.lease = lease
         if isAPIServer { return try await createOrUpdate(request, endpoint: endpoint) }
-        let response: Etcdserverpb_PutResponse = try await call(RPCPath(.put), request, endpoint: endpoint)
+        let response: Etcdserverpb_PutResponse = try await call(Method(.put), request, endpoint: endpoint)
         return response.header.revision
     }
 
@@ -54,7 +54,7 @@ extension CaseContext {
         request.revision = revision
         request.serializable = serializable
         if isAPIServer { request.limit = 1 }
-        return try await call(RPCPath(.range), request, endpoint: endpoint, timeout: timeout)
+        return try await call(Method(.range), request, endpoint: endpoint, timeout: timeout)
     }
 
     /// Reads the keys that begin with `name`. `change` can modify the request.
@@ -66,7 +66,7 @@ extension CaseContext {
         request.limit = limit
         request.revision = revision
         change(&request)
-        return try await call(RPCPath(.range), request, endpoint: endpoint, timeout: timeout)
+        return try await call(Method(.range), request, endpoint: endpoint, timeout: timeout)
     }
 
     package func listRequest(_ name: String = "") -> Etcdserverpb_RangeRequest {
@@ -91,25 +91,25 @@ extension CaseContext {
         request.key = key(name)
         if isPrefix { request.rangeEnd = Data(prefixEnd(prefix + name)) }
         let response: Etcdserverpb_DeleteRangeResponse = try await call(
-            RPCPath(.deleteRange), request, endpoint: endpoint)
+            Method(.deleteRange), request, endpoint: endpoint)
         return (response.header.revision, response.deleted)
     }
 
     package func txn(_ request: Etcdserverpb_TxnRequest, endpoint: Int? = nil) async throws(RPCStatus)
         -> Etcdserverpb_TxnResponse
     {
-        try await call(RPCPath(.txn), request, endpoint: endpoint)
+        try await call(Method(.txn), request, endpoint: endpoint)
     }
 
     package func compact(_ revision: Int64, isPhysical: Bool = false) async throws(RPCStatus) {
         var request = Etcdserverpb_CompactionRequest()
         request.revision = revision
         request.physical = isPhysical
-        let _: Etcdserverpb_CompactionResponse = try await call(RPCPath(.compact), request)
+        let _: Etcdserverpb_CompactionResponse = try await call(Method(.compact), request)
     }
 
     package func status(endpoint: Int? = nil) async throws(RPCStatus) -> Etcdserverpb_StatusResponse {
-        try await call(RPCPath(.status), Etcdserverpb_StatusRequest(), endpoint: endpoint)
+        try await call(Method(.status), Etcdserverpb_StatusRequest(), endpoint: endpoint)
     }
 
     // MARK: Leases
@@ -118,15 +118,14 @@ extension CaseContext {
     package func grant(ttl: Int64) async throws(RPCStatus) -> Int64 {
         var request = Etcdserverpb_LeaseGrantRequest()
         request.ttl = ttl
-        let response: Etcdserverpb_LeaseGrantResponse = try await call(RPCPath(.leaseGrant), request)
-        granted(response.id)
+        let response: Etcdserverpb_LeaseGrantResponse = try await call(Method(.leaseGrant), request)
         return response.id
     }
 
     package func revoke(_ lease: Int64) async throws(RPCStatus) -> Int64 {
         var request = Etcdserverpb_LeaseRevokeRequest()
         request.id = lease
-        let response: Etcdserverpb_LeaseRevokeResponse = try await call(RPCPath(.leaseRevoke), request)
+        let response: Etcdserverpb_LeaseRevokeResponse = try await call(Method(.leaseRevoke), request)
         return response.header.revision
     }
 
@@ -134,13 +133,13 @@ extension CaseContext {
 
     /// Opens a stream with one watch on the keys that begin with `name`. Returns after the `created` response.
     package func watch(
-        _ name: String = "", from start: Int64 = 0, endpoint: Int? = nil, on channel: RPCChannel? = nil,
+        _ name: String = "", from start: Int64 = 0, endpoint: Int? = nil, on channel: Connection? = nil,
         metadata: [(String, String)] = [], _ change: (inout Etcdserverpb_WatchCreateRequest) -> Void = { _ in }
     ) async throws -> WatchReader {
         // An API server always names the first revision, and requires a leader.
         let start = isAPIServer && start == 0 ? try await revision(endpoint: endpoint) + 1 : start
         let metadata = isAPIServer ? metadata + Self.watchMetadata : metadata
-        let stream = try await open(RPCPath(.watch), endpoint: endpoint, metadata: metadata, on: channel)
+        let stream = try await open(Method(.watch), endpoint: endpoint, metadata: metadata, on: channel)
         let reader = WatchReader(stream)
         try await reader.create(watchRequest(name, from: start, change))
         return reader

@@ -1,8 +1,5 @@
 import FoundationEssentials
-import MartletClient
-import MartletEtcdAPI
 package import MartletTransport
-import MartletWire
 import NIOCore
 import Synchronization
 
@@ -24,18 +21,17 @@ package final class CaseContext: Sendable {
     package let isAPIServer: Bool
 
     private struct Leftovers {
-        var leases: Set<Int64> = []
         var streams: [MessageStream] = []
-        var channels: [RPCChannel] = []
+        var channels: [Connection] = []
     }
 
     private let leftovers = Mutex(Leftovers())
 
     package init(
         target: Target, prefix: String, endpoint: Int = 0, level: Level, server: PrivateServer? = nil,
-        launcher: ServerLauncher? = nil, isAPIServer: Bool = false
+        launcher: ServerLauncher? = nil, isAPIServer: Bool = false, access: StoreAccess = .shared
     ) {
-        self.target = target
+        self.target = Target(target, guardedBy: RequestGuard(access, prefix: prefix))
         self.prefix = prefix
         self.endpoint = endpoint
         self.level = level
@@ -86,16 +82,16 @@ package final class CaseContext: Sendable {
 
     /// Opens a stream, which is cancelled when the case ends.
     package func open(
-        _ path: RPCPath, endpoint: Int? = nil, metadata: [(String, String)] = [], on channel: RPCChannel? = nil
+        _ method: Method, endpoint: Int? = nil, metadata: [(String, String)] = [], on channel: Connection? = nil
     ) async throws -> MessageStream {
         let channel = if let channel { channel } else { try await target.channel(endpoint ?? self.endpoint) }
-        let stream = MessageStream(channel.stream(path, metadata: metadata.map { (name: $0.0, value: $0.1) }))
+        let stream = channel.stream(method, metadata: metadata)
         leftovers.withLock { $0.streams.append(stream) }
         return stream
     }
 
     /// Opens another connection, which is closed when the case ends.
-    package func connect(_ number: Int? = nil) async throws -> RPCChannel {
+    package func connect(_ number: Int? = nil) async throws -> Connection {
         let channel = try await target.connect(number ?? endpoint)
         leftovers.withLock { $0.channels.append(channel) }
         return channel
@@ -103,57 +99,12 @@ package final class CaseContext: Sendable {
 
     // MARK: Cleaning up
 
-    /// Records a lease, which is revoked when the case ends.
-    package func granted(_ lease: Int64) { leftovers.withLock { _ = $0.leases.insert(lease) } }
+    /// Closes the streams and connections of the case, and refuses its further requests.
+    func disconnect() async {
+        target.requestGuard.close()
 
-    /// Removes the keys, leases and streams of the case. Ignores errors, because the server may be gone.
-    ///
-    /// This runs in a new task, because a cancelled task cannot create calls.
-    func cleanUp() async { await Task { await removeLeftovers() }.value }
-
-    private func removeLeftovers() async {
-        let left = leftovers.withLock { leftovers in
-            defer { leftovers = Leftovers() }
-            return leftovers
-        }
+        let left = leftovers.withLock { $0 }
         for stream in left.streams { stream.cancel() }
         for channel in left.channels { await channel.close() }
-        // An API server revokes no lease and deletes no range. The leases expire.
-        if isAPIServer { return await deleteObjects() }
-        for lease in left.leases {
-            var request = Etcdserverpb_LeaseRevokeRequest()
-            request.id = lease
-            let _: Etcdserverpb_LeaseRevokeResponse? = try? await target.call(
-                RPCPath(.leaseRevoke), request, endpoint: endpoint, timeout: .seconds(5))
-        }
-        await Self.remove(prefix, from: target, endpoint: endpoint)
-    }
-
-    /// Clears all alarms that a failed case may have left. Ignores errors.
-    func disarm() async {
-        await Task {
-            var request = Etcdserverpb_AlarmRequest()
-            request.action = .get
-            let raised: Etcdserverpb_AlarmResponse? = try? await target.call(
-                RPCPath(.alarm), request, endpoint: endpoint)
-            for alarm in raised?.alarms ?? [] {
-                request.action = .deactivate
-                request.memberID = alarm.memberID
-                request.alarm = alarm.alarm
-                let _: Etcdserverpb_AlarmResponse? = try? await target.call(
-                    RPCPath(.alarm), request, endpoint: endpoint, timeout: .seconds(5))
-            }
-        }.value
-    }
-
-    /// Deletes all keys that begin with `prefix`. Ignores errors, and works even in a cancelled task.
-    private static func remove(_ prefix: String, from target: Target, endpoint: Int = 0) async {
-        await Task {
-            var request = Etcdserverpb_DeleteRangeRequest()
-            request.key = Data(prefix.utf8)
-            request.rangeEnd = Data(prefixEnd(prefix))
-            let _: Etcdserverpb_DeleteRangeResponse? = try? await target.call(
-                RPCPath(.deleteRange), request, endpoint: endpoint, timeout: .seconds(10))
-        }.value
     }
 }

@@ -1,230 +1,220 @@
-import FoundationEssentials
 import MartletClient
 import MartletEtcdAPI
 import MartletServerProcesses
 import MartletTransport
 import MartletWire
-import NIOCore
-
-/// The options of a run.
-package struct RunOptions: Sendable {
-    /// The shared server or cluster; nil to start a private one.
-    package var target: Target?
-    /// Starts private servers; nil to skip the cases that need one.
-    package var launcher: ServerLauncher?
-    /// Number of members of the private clusters.
-    package var memberCount = 1
-    /// True if only this suite uses the endpoints. Cases that disturb other users then run on them.
-    package var isExclusive = false
-    /// The API level; nil to use the level of the server's version.
-    package var level: Level?
-    /// The areas to run; empty for all.
-    package var areas: Set<String> = []
-    /// A case runs only if its ID contains one of these strings. An empty list selects all cases.
-    package var filters: [String] = []
-    /// True to leave out the cases that need a private server.
-    package var isSharedOnly = false
-    package var stopsAtFirstFailure = false
-    /// A case waits at least this long for an event that must happen. Zero keeps each case's own limit.
-    package var patience: Duration = .seconds(60)
-    /// The accepted failures, with their reasons.
-    package var deviations = Deviations()
-
-    package init() {}
-}
 
 /// Runs cases one after another, because their expected revisions allow no other writer. If its task is cancelled, it
 /// stops the current case, cleans up, and skips the others.
 ///
 /// Owner: the task that calls `run`.
 package final class Runner {
+    /// Receives the report so far, the number of all cases, and the next case.
+    package typealias Progress = (RunReport, Int, Case) -> Void
+
+    private static let crashesMax = 10
+
     private let cases: [Case]
     private let options: RunOptions
-    private let progress: (Int, Int, CaseResult?, Case) -> Void
-    private var shared: [PrivateServer] = []
-    private var own: OwnServers?
-    /// The values of `CaseContext.isAPIServer` of the cases that have begun.
-    private var dialects: Set<Bool> = []
+    private let progress: Progress
+    private let servers: Servers
     private let runName = String(UInt32.random(in: 0...UInt32.max), radix: 36)
 
-    /// A private server or cluster.
-    private struct OwnServers {
-        let flags: [String]
-        let members: [PrivateServer]
-        let target: Target
-    }
+    /// The values of `CaseContext.isAPIServer` of the cases that have begun.
+    private var dialects: Set<Bool> = []
+    /// The leases that the area `kubernetes` has left in a shared store, because an API server revokes none.
+    private var leftoverLeases: Set<Int64> = []
+    private var crashCount = 0
+    private var hasFailedToStart = false
+    private var timeInTimeouts = Duration.zero
+    /// The problem, once the endpoints no longer respond.
+    private var outage: String?
 
-    /// - Parameter progress: receives the number of finished cases, the number of all cases, the last result, and the
-    ///   next case.
-    package init(
-        _ cases: [Case], options: RunOptions,
-        progress: @escaping (Int, Int, CaseResult?, Case) -> Void = { _, _, _, _ in }
-    ) {
+    package init(_ cases: [Case], options: RunOptions, progress: @escaping Progress = { _, _, _ in }) {
         self.cases = cases
         self.options = options
         self.progress = progress
+        servers = Servers(options)
     }
 
-    /// Runs all cases. Throws `SuiteError` if no server can be reached or a case file is invalid.
+    /// Runs the selected cases. Throws `SuiteError` if there is none, or if no server can be reached.
     package func run() async throws -> RunReport {
-        try await Patience.$least.withValue(options.patience) { try await runAll() }
+        try await Patience.$least.withValue(options.patience) {
+            do {
+                let report = try await runAll()
+                await finish()
+                return report
+            } catch {
+                await finish()
+                throw error
+            }
+        }
     }
 
     private func runAll() async throws -> RunReport {
-        let target = try await sharedTarget()
-        let status: Etcdserverpb_StatusResponse
-        do throws(RPCStatus) {
-            status = try await target.call(RPCPath(.status), Etcdserverpb_StatusRequest())
-        } catch {
-            await end(target)
-            throw SuiteError("the server does not respond: \(error)")
-        }
-        let level = options.level ?? Level(status.version) ?? .v37
-        let members: Etcdserverpb_MemberListResponse? = try? await target.call(
-            RPCPath(.memberList), Etcdserverpb_MemberListRequest())
-        var report = RunReport(
-            endpoints: target.endpoints.map(\.description), version: status.version, level: level,
-            memberCount: members?.members.count ?? 1)
-        let chosen = cases.filter { isChosen($0, level) }
-        // The cases on the shared server come first, then those with private servers, sorted by flags.
-        let ordered = chosen.filter { !$0.needsOwnServer } + chosen.filter { $0.needsOwnServer }
-        for (index, item) in ordered.enumerated() {
-            progress(index, ordered.count, report.results.last, item)
-            let result = await run(item, number: index, on: target, report)
+        // A typo is reported before any server is started.
+        _ = try options.selection.apply(to: cases, level: options.level)
+        var report = try await emptyReport()
+
+        let chosen = try options.selection.apply(to: cases, level: report.level)
+        let ordered = chosen.filter { !$0.needsOwnServer } + chosen.filter(\.needsOwnServer)
+
+        for (number, item) in ordered.enumerated() {
+            progress(report, ordered.count, item)
+            if let reason = await reasonToStop() {
+                report.stop(because: reason, of: ordered.count)
+                return report
+            }
+
+            let result = await run(item, number: number, report)
             if Task.isCancelled { break }
             report.results.append(result)
-            if case .failed = result.outcome, options.stopsAtFirstFailure { break }
+            if result.outcome.isFailure, options.stopsAtFirstFailure { break }
         }
-        if let last = ordered.last { progress(report.results.count, ordered.count, report.results.last, last) }
-        await end(target)
+        if let last = ordered.last { progress(report, ordered.count, last) }
         return report
     }
 
-    private func sharedTarget() async throws -> Target {
-        if let target = options.target { return target }
-        guard let launcher = options.launcher else {
-            throw SuiteError("name the server: --endpoints URL, or --server-command COMMAND to start one")
+    private func emptyReport() async throws -> RunReport {
+        let store = try await servers.main()
+        let status: Etcdserverpb_StatusResponse
+        do throws(RPCStatus) {
+            status = try await store.target.call(Method(.status), Etcdserverpb_StatusRequest())
+        } catch {
+            let lines = ["the server does not respond: \(error)"] + store.members.map(\.lastOutput)
+            throw SuiteError(lines.joined(separator: "\n"))
         }
-        let servers = try await start(launcher, flags: [])
-        shared = servers.members
-        return servers.target
+
+        let members: Etcdserverpb_MemberListResponse? = try? await store.target.call(
+            Method(.memberList), Etcdserverpb_MemberListRequest())
+        return RunReport(
+            endpoints: store.target.endpoints.map(\.description), version: status.version,
+            level: options.level ?? Level(status.version) ?? .v37, memberCount: members?.members.count ?? 1)
     }
 
-    private func end(_ target: Target) async {
-        // A cancelled case may have left a write that succeeded later.
-        for isAPIServer in [false, true] where shared.isEmpty && dialects.contains(isAPIServer) {
-            await CaseContext(target: target, prefix: prefix(isAPIServer), level: .v34, isAPIServer: isAPIServer)
-                .cleanUp()
+    private func reasonToStop() async -> String? {
+        if let outage { return outage }
+        if hasFailedToStart { return "the server does not start" }
+        if crashCount >= Self.crashesMax { return "the server has crashed \(crashCount) times" }
+
+        if let target = options.target, !servers.areEndpointsPrivate {
+            let start = ContinuousClock.now
+            if await StoreChecks.isNearlyFull(target) {
+                return "the store is less than 64 MiB below its quota, so further cases could fill it"
+            }
+            countTimeout(since: start)
         }
-        await target.close()
-        for server in shared { await server.discard() }
-        shared = []
-        await endOwn()
+
+        guard timeInTimeouts >= options.timeoutBudget else { return nil }
+        return "the server hangs: cases have waited \(timeInTimeouts.components.seconds) s for it in vain"
+    }
+
+    private func countTimeout(since start: ContinuousClock.Instant) {
+        let elapsed = ContinuousClock.now - start
+        if elapsed >= options.patience { timeInTimeouts += elapsed }
+    }
+
+    private func finish() async {
+        if let target = options.target, outage == nil {
+            let cleanUp = CleanUp(target: target)
+            // A cancelled case may have left a write that succeeded later.
+            for isAPIServer in dialects {
+                await cleanUp.deleteKeys(under: prefix(isAPIServer), isAPIServer: isAPIServer)
+            }
+            await cleanUp.revoke(leftoverLeases)
+        }
+        await servers.discardAll()
     }
 
     /// The prefix of the run's keys. Those of an API server begin with a slash, and some stores rely on that.
     private func prefix(_ isAPIServer: Bool) -> String { (isAPIServer ? "/" : "") + "conformance/\(runName)/" }
 
-    private func isChosen(_ item: Case, _ level: Level) -> Bool {
-        guard item.level <= level, item.until.map({ level <= $0 }) ?? true else { return false }
-        if options.isSharedOnly, item.needsOwnServer { return false }
-        return item.isChosen(areas: options.areas, filters: options.filters)
-    }
-
     // MARK: One case
 
-    private func run(_ item: Case, number: Int, on target: Target, _ report: RunReport) async -> CaseResult {
+    private func run(_ item: Case, number: Int, _ report: RunReport) async -> CaseResult {
         let start = ContinuousClock.now
-        var outcome: Outcome
+        var result: CaseResult
         do {
-            let place = try await place(item, number: number, target, report)
-            let isAPIServer = item.area == "kubernetes"
-            dialects.insert(isAPIServer)
-            let context = CaseContext(
-                target: place.target, prefix: prefix(isAPIServer) + "\(number)/", endpoint: number,
-                level: report.level, server: place.server, launcher: options.launcher, isAPIServer: isAPIServer)
-            outcome = await judge(item, context)
-            if case .failed = outcome, item.needs.contains(.private), !isAPIServer { await context.disarm() }
-            await context.cleanUp()
-            // The case may have stopped its server, so the next case must not reuse that server.
-            if item.needs.contains(.fresh) || item.needs.contains(.process) { await endOwn() }
+            if item.needs.contains(.openssl) { try Shell.requireOpenSSL() }
+            let store = try await servers.store(for: item, memberCount: report.memberCount)
+            result = await run(item, number: number, on: store, level: report.level)
         } catch let skip as CaseSkip {
-            outcome = .skipped(skip.description)
+            result = CaseResult(item, .skipped(skip.description))
         } catch {
-            outcome = .failed("\(error)")
+            result = CaseResult(item, .failed("\(error)"))
+            // A server that rejects the flags of one case can still run the others.
+            if item.serverFlags.isEmpty { hasFailedToStart = true }
         }
-        if case .failed(let message) = outcome,
-            let reason = item.ids.compactMap({ options.deviations.reason($0, failure: message) }).first
-        {
-            outcome = .deviates(message, reason: reason)
+        result.seconds = (ContinuousClock.now - start) / .seconds(1)
+        guard case .failed(let message) = result.outcome else { return result }
+
+        result.command = (options.command + ["--exact", "--case", item.id]).map(Shell.quoted).joined(separator: " ")
+        if let reason = item.ids.compactMap({ options.deviations.reason($0, failure: message) }).first {
+            result.outcome = .deviates(message, reason: reason)
+        } else {
+            countTimeout(since: start)
         }
-        return CaseResult(item, outcome, seconds: (ContinuousClock.now - start) / .seconds(1))
+        return result
     }
 
-    /// The server for a case. Throws `CaseSkip` if there is no suitable one.
-    private func place(
-        _ item: Case, number: Int, _ target: Target, _ report: RunReport
-    ) async throws -> (target: Target, server: PrivateServer?) {
-        if item.needs.contains(.openssl) { try Shell.requireOpenSSL() }
-        if item.needs.contains(.cluster), report.memberCount < 3 { throw CaseSkip("needs a cluster of three members") }
-        if item.needs.contains(.single), report.memberCount != 1, !item.needsOwnServer {
-            throw CaseSkip("needs a cluster of one member")
-        }
-        guard item.needsOwnServer else { return (target, nil) }
-        let isProcessNeeded = !item.needs.isDisjoint(with: [.fresh, .process])
-        if options.isExclusive || options.memberCount > 1, !isProcessNeeded { return (target, nil) }
-        if item.needs.contains(.single), options.memberCount > 1 { throw CaseSkip("needs a cluster of one member") }
-        guard let launcher = options.launcher else {
-            throw CaseSkip(
-                isProcessNeeded
-                    ? "starts a server of its own: needs --server-command"
-                    : "disturbs other users of the server: needs --server-command or --exclusive")
-        }
-        if own?.flags != item.serverFlags || isProcessNeeded {
-            await endOwn()
-            own = try await start(launcher, flags: item.serverFlags)
-        }
-        guard let own else { throw SuiteError("no server") }
-        // This is the process of the endpoint that the case uses.
-        return (own.target, own.members[number % own.members.count])
-    }
+    private func run(_ item: Case, number: Int, on store: Servers.Store, level: Level) async -> CaseResult {
+        let isAPIServer = item.area == "kubernetes"
+        dialects.insert(isAPIServer)
 
-    private func start(_ launcher: ServerLauncher, flags: [String]) async throws -> OwnServers {
-        let members = try await launcher.startCluster(of: options.memberCount, flags: flags)
-        let target = members.count == 1 ? members[0].target : Target(endpoints: members.flatMap(\.target.endpoints))
-        return OwnServers(flags: flags, members: members, target: target)
-    }
+        // This is the process behind the endpoint that the case uses.
+        let server = item.needsNewServer ? store.members[number % store.members.count] : nil
+        let context = CaseContext(
+            target: store.target, prefix: prefix(isAPIServer) + "\(number)/", endpoint: number, level: level,
+            server: server, launcher: options.launcher, isAPIServer: isAPIServer, access: store.access)
+        let (outcome, calls) = await context.run(item) { store.hasCrashed }
+        var result = CaseResult(item, outcome)
+        result.calls = calls
 
-    private func endOwn() async {
-        await own?.target.close()
-        for server in own?.members ?? [] { await server.discard() }
-        own = nil
-    }
-
-    private func judge(_ item: Case, _ context: CaseContext) async -> Outcome {
-        // A case may wait several times, one after another.
-        let limit = max(item.timeout, Patience.least * 3)
-        return await withTaskGroup(of: Outcome?.self) { group in
-            group.addTask {
-                do {
-                    try await item.body(context)
-                    return .passed
-                } catch let skip as CaseSkip {
-                    return .skipped(skip.description)
-                } catch is CancellationError {
-                    return nil
-                } catch {
-                    return .failed("\(error)")
-                }
+        var problem: String?
+        if !item.needsNewServer {
+            if outcome.isFailure { problem = await StoreChecks.outage(of: store.target) { store.hasCrashed } }
+            if problem == nil, !store.hasCrashed {
+                await cleanUp(after: context, on: store, hasFailed: outcome.isFailure)
             }
-            group.addTask {
-                try? await Task.sleep(for: limit)
-                return Task.isCancelled ? nil : .failed("not done within \(limit)")
-            }
-            var outcome: Outcome?
-            while outcome == nil, let next = await group.next() { outcome = next }
-            group.cancelAll()
-            return outcome ?? .failed("cancelled")
+        } else if outcome.isFailure {
+            // The case may have stopped its server on purpose, so only the output can tell what has happened.
+            result.serverOutput = server?.lastOutput
         }
+
+        if store.hasCrashed {
+            crashCount += 1
+            problem = "the server has crashed"
+        }
+        if let problem { note(problem, of: store, in: &result) }
+        if problem != nil || item.needsNewServer { await servers.discard(store) }
+        return result
+    }
+
+    private func note(_ problem: String, of store: Servers.Store, in result: inout CaseResult) {
+        result.outcome = .failed(result.outcome.isFailure ? "\(problem); \(result.outcome.message)" : problem)
+
+        if store.members.isEmpty {
+            outage = problem
+        } else {
+            let members = store.hasCrashed ? store.members.filter(\.hasCrashed) : store.members
+            result.serverOutput = members.map(\.lastOutput).joined(separator: "\n")
+        }
+    }
+
+    private func cleanUp(after context: CaseContext, on store: Servers.Store, hasFailed: Bool) async {
+        let start = ContinuousClock.now
+        let cleanUp = CleanUp(target: store.target)
+        let leases = context.target.requestGuard.leases
+
+        if !context.isAPIServer {
+            if hasFailed, store.access != .shared { await cleanUp.disarm() }
+            await cleanUp.revoke(leases)
+        } else if store.access == .shared {
+            leftoverLeases.formUnion(leases)
+        }
+        await cleanUp.deleteKeys(under: context.prefix, isAPIServer: context.isAPIServer)
+
+        // A store may hang only on deletions. The time of a failed case is counted as a whole.
+        if !hasFailed { countTimeout(since: start) }
     }
 }

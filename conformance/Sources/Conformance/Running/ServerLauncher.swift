@@ -43,11 +43,18 @@ package final class ServerLauncher: Sendable {
             members[index].initialCluster = cluster
             members[index].flags = flags
             members[index].tls = tls
+            // The command may be a script that runs the server as its child.
+            members[index].hasOwnGroup = true
         }
         let started = members.map { ServerProcess($0) }
         processes.withLock { $0 += started }
-        for process in started { try process.launch() }
-        for process in started { try await process.waitUntilServing() }
+        do {
+            for process in started { try process.launch() }
+            for process in started { try await process.waitUntilServing() }
+        } catch {
+            for process in started { await process.discard() }
+            throw error
+        }
         return try started.map { try PrivateServer($0) }
     }
 
@@ -59,9 +66,10 @@ package final class ServerLauncher: Sendable {
 }
 
 /// A server that the suite started, and the connections to it. It can be ended and started again.
-package struct PrivateServer: Sendable {
+package final class PrivateServer: Sendable {
     package let target: Target
     private let process: ServerProcess
+    private let isStoppedOnPurpose = Mutex(false)
 
     init(_ process: ServerProcess) throws {
         self.process = process
@@ -74,13 +82,32 @@ package struct PrivateServer: Sendable {
 
     package var clientPort: Int { process.settings.clientPort }
 
+    /// True if the process has exited, although nobody has asked it to.
+    var hasCrashed: Bool { isStoppedOnPurpose.withLock { !$0 && !process.isRunning } }
+
+    /// The state of the process and the end of its output. That is long enough for a panic with its stack trace.
+    var lastOutput: String {
+        let state = process.exitStatus.map { "exited with status \($0)" } ?? "is still running"
+        let log = FileManager.default.contents(atPath: process.logPath) ?? Data()
+        return "\(process.settings.name) \(state). Its last output:\n"
+            + String(decoding: log.suffix(8000), as: UTF8.self)
+    }
+
     package func signal(_ number: Int32) { process.signal(number) }
 
     /// Starts the server again and waits until it serves.
-    package func start() async throws { try await process.start() }
+    package func start() async throws {
+        try Task.checkCancellation()
+        if hasCrashed { throw CaseFailure("the case could not finish") }
+
+        try await process.start()
+        isStoppedOnPurpose.withLock { $0 = false }
+    }
 
     /// Ends the process with SIGKILL, or gracefully with SIGTERM.
     package func end(isKilled: Bool) async {
+        // A server that has already exited has crashed, which must not be forgotten.
+        isStoppedOnPurpose.withLock { $0 = $0 || process.isRunning }
         await target.close()
         if isKilled { await process.killHard() } else { await process.terminate(within: .seconds(60)) }
     }

@@ -12,7 +12,7 @@ extension StepRunner {
 
     func open(_ step: Step) async throws {
         let method = try Method.named(step.value["method"]?.text ?? "Watch/Watch")
-        let stream = try await context.open(method.path, metadata: metadata(step))
+        let stream = try await context.open(method, metadata: metadata(step))
         streams[step.argument.text ?? ""] = (method, stream)
         guard let request = step.value["request"] else { return }
         try await stream.send(try encode(method, request))
@@ -23,7 +23,7 @@ extension StepRunner {
         let (method, stream) = try stream(step)
         let create = Value.map([.init(name: "create_request", value: step.value["create"] ?? .map([]))])
         try await stream.send(try encode(method, create))
-        let response = try await next(stream, method, within: .seconds(10).patient)
+        let response = try await next(stream, method, within: .seconds(10).patient, expected: .text("created"))
         try check(
             .map([.init(name: "created", value: .bool(true)), .init(name: "events", value: .null)]), response, method)
         if let expected = step.value["response"] {
@@ -36,7 +36,8 @@ extension StepRunner {
 
     func expect(_ step: Step) async throws {
         let (method, stream) = try stream(step)
-        let response = try await next(stream, method, within: try limit(step, "within", milliseconds: 10_000).patient)
+        let time = try limit(step, "within", milliseconds: 10_000).patient
+        let response = try await next(stream, method, within: time, expected: step.value["response"] ?? .map([]))
         try check(step.value["response"] ?? .map([]), response, method)
         try await save(step, response)
     }
@@ -47,7 +48,7 @@ extension StepRunner {
         let deadline = ContinuousClock.now + (try limit(step, "within", milliseconds: 10_000)).patient
         var events: [Value] = []
         while events.count < expected.count {
-            let response = try await next(stream, method, within: deadline - .now)
+            let response = try await next(stream, method, within: deadline - .now, expected: expected[events.count])
             if response["canceled"] != nil { throw CaseFailure("the watch was cancelled: \(response)") }
             if let id = step.value["watch_id"] {
                 try check(.map([.init(name: "watch_id", value: id)]), response, method)
@@ -84,11 +85,13 @@ extension StepRunner {
         }
     }
 
-    private func next(_ stream: MessageStream, _ method: Method, within limit: Duration) async throws -> Value {
+    private func next(_ stream: MessageStream, _ method: Method, within limit: Duration, expected: Value) async throws
+        -> Value
+    {
         switch await stream.next(within: limit) {
         case .message(let bytes): return try method.decode(bytes)
-        case .end(let status): throw CaseFailure("the stream ended with \(status)")
-        case nil: throw CaseFailure("nothing came within the time given")
+        case .end(let status): throw CaseFailure("the stream ended with \(status); expected \(expected)")
+        case nil: throw CaseFailure("nothing came within the time given; expected \(expected)")
         }
     }
 

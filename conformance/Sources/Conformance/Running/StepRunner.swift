@@ -83,7 +83,7 @@ final class StepRunner {
     private func unary(_ name: String, _ request: Value, endpoint: Int? = nil) async throws -> Value {
         let method = try Method.named(name)
         let reply = try await context.target.unary(
-            method.path, try encode(method, request), endpoint: endpoint ?? context.endpoint)
+            method, try encode(method, request), endpoint: endpoint ?? context.endpoint)
         return try method.decode(reply)
     }
 
@@ -108,13 +108,12 @@ final class StepRunner {
         let reply: [UInt8]
         do throws(RPCStatus) {
             reply = try await context.target.unary(
-                method.path, request, endpoint: endpoint, metadata: metadata(step),
+                method, request, endpoint: endpoint, metadata: metadata(step),
                 timeout: timeout?.patient ?? Target.callTimeout)
         } catch {
             return try check(step, error)
         }
         let response = try method.decode(reply)
-        if method.name == "Lease/LeaseGrant", let id = response["ID"]?.integer { context.granted(Int64(id)) }
         if let expected = step.value["error"] { throw CaseFailure("expected error \(expected), got \(response)") }
         if let expected = step.value["response"] { try check(expected, response, method) }
         try await save(step, response)
@@ -135,7 +134,9 @@ final class StepRunner {
 
     /// Compares a status with the step's `error`.
     func check(_ step: Step, _ status: RPCStatus) throws {
-        guard let expected = step.value["error"] else { throw CaseFailure("failed with \(status)") }
+        guard let expected = step.value["error"] else {
+            throw CaseFailure("expected success, but failed with \(status)")
+        }
         let actual = Value.map([
             .init(name: "code", value: .text(status.code.wireName)),
             .init(name: "message", value: .text(status.message)),
@@ -190,7 +191,6 @@ final class StepRunner {
         guard let name = step.argument.text, let id = response["ID"]?.integer else {
             throw CaseFailure("no lease: \(response)")
         }
-        context.granted(Int64(id))
         scope.variables[name] = .integer(id)
         try await save(step, response)
     }

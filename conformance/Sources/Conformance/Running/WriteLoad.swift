@@ -33,7 +33,11 @@ final class WriteLoad: Sendable {
     func run(writers: Int = 4, count: Int = .max, valueBytes: Int = 16) async {
         await withTaskGroup(of: Void.self) { group in
             for writer in 0..<writers {
-                group.addTask { await self.write(writer, count: count, valueBytes: valueBytes) }
+                group.addTask {
+                    await Transcript.$current.withValue(nil) {
+                        await self.write(writer, count: count, valueBytes: valueBytes)
+                    }
+                }
             }
         }
         isEnded.withLock { $0 = true }
@@ -42,7 +46,7 @@ final class WriteLoad: Sendable {
     private func write(_ writer: Int, count: Int, valueBytes: Int) async {
         var random = PRNG(seed: UInt64(writer) + 1)
         var number = 0
-        while number < count, !isStopped.withLock({ $0 }), !Task.isCancelled {
+        while number < count, !isStopped.withLock({ $0 }), !Task.isCancelled, !context.target.requestGuard.isClosed {
             number += 1
             let filler = String(repeating: "x", count: valueBytes)
             let key = "\(name)\(writer)-\(random.next(in: 0..<20))"

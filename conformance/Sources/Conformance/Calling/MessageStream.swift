@@ -15,16 +15,27 @@ package final class MessageStream: Sendable {
         var items: [Item] = []
         var taken = 0
         var outcome: RPCStatus?
+        /// The first request, beside which the transcript shows the responses.
+        var firstRequest: [UInt8]?
+        /// The transcript's entry for that request, until it has a response.
+        var pendingEntry: Int?
     }
 
-    package let stream: RPCStream
+    private let stream: RPCStream
+    private let method: Method
+    private let connection: Connection
     private let state = Mutex(State())
     private let reader = Mutex<Task<Void, Never>?>(nil)
 
-    /// Starts reading `stream`.
-    package init(_ stream: RPCStream) {
+    init(_ stream: RPCStream, _ method: Method, on connection: Connection) {
         self.stream = stream
-        let task = Task { [weak self] in
+        self.method = method
+        self.connection = connection
+    }
+
+    /// Starts reading the responses. Call it only once.
+    func resume() {
+        let task = Task { [weak self, stream] in
             while true {
                 do throws(RPCStatus) {
                     guard let message = try await stream.next() else {
@@ -53,9 +64,33 @@ package final class MessageStream: Sendable {
     package func next(within limit: Duration) async -> Item? {
         let deadline = ContinuousClock.now + limit
         while true {
-            if let item = pop() { return item }
-            if ContinuousClock.now >= deadline || Task.isCancelled { return nil }
+            if let item = pop() {
+                record(item)
+                return item
+            }
+            if ContinuousClock.now >= deadline || Task.isCancelled {
+                // A shorter wait is a poll, or expects silence.
+                if limit > .seconds(2) { record(nil) }
+                return nil
+            }
             try? await Task.sleep(for: .milliseconds(1))
+        }
+    }
+
+    private func record(_ item: Item?) {
+        let request = state.withLock { $0.firstRequest } ?? []
+        let pending = state.withLock { $0.pendingEntry.take() }
+        let text: Transcript.Text = { [method] in method.describe(request: request) }
+
+        switch item {
+        case nil: Transcript.current?.record(text, replacing: pending)
+        case .message(let bytes):
+            connection.requestGuard.observe(method, request: .protobuf(request), response: .protobuf(bytes))
+            Transcript.current?.record(
+                text, response: { [method] in method.describe(response: bytes) }, replacing: pending)
+        case .end(let status):
+            Transcript.current?.record(
+                text, response: { "end of stream, \(status)" }, isError: true, replacing: pending)
         }
     }
 
@@ -73,7 +108,17 @@ package final class MessageStream: Sendable {
         }
     }
 
-    package func send(_ message: [UInt8]) async throws(RPCStatus) { try await stream.send(message) }
+    package func send(_ message: [UInt8]) async throws(RPCStatus) {
+        try await connection.admit(method, message)
+
+        let entry = Transcript.current?.record({ [method] in method.describe(request: message) })
+        state.withLock { state in
+            guard state.firstRequest == nil else { return }
+            state.firstRequest = message
+            state.pendingEntry = entry
+        }
+        try await stream.send(message)
+    }
 
     /// Ends the client's side of the stream.
     package func finish() { stream.finishSending() }

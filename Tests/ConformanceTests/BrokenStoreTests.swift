@@ -1,0 +1,130 @@
+import Foundation
+import MartletServerProcesses
+import MartletTestSupport
+import Testing
+
+@testable import MartletConformance
+
+extension ConformanceTests {
+    @Suite("a broken store") struct BrokenStoreTests {
+        private let write = Case("kv", "write", doc: "") { try await $0.put("a") }
+
+        /// A script that runs Martlet as its child, records the child's ID, and complains when the child exits.
+        private func wrapper(in directory: TemporaryFolder) throws -> String {
+            let script = """
+                '\(try Binaries.martlet())' "$@" &
+                echo $! >>'\(directory.path("pids"))'
+                wait
+                echo 'panic: range.go:42' >&2
+                """
+            try script.write(toFile: directory.path("store"), atomically: true, encoding: .utf8)
+            return "sh " + directory.path("store")
+        }
+
+        private func servers(in directory: TemporaryFolder) -> [pid_t] {
+            Shell.read(directory.path("pids")).split(separator: "\n").compactMap { pid_t($0) }
+        }
+
+        private func hasServer(in directory: TemporaryFolder) -> Bool {
+            servers(in: directory).contains { Shell.read("/proc/\($0)/cmdline").contains("--data-dir") }
+        }
+
+        @Test("a crash fails one case, with the server's output, and no child of a script is left")
+        func crash() async throws {
+            let directory = try TemporaryFolder("crash")
+            defer { directory.remove() }
+            var options = RunOptions()
+            options.launcher = try ServerLauncher(command: wrapper(in: directory))
+            defer { options.launcher?.discard() }
+
+            let crashing = Case("kv", "crashing", doc: "") { context in
+                kill(try #require(servers(in: directory).last), SIGKILL)
+                while true { try await context.put("a") }
+            }
+            let restart = FaultCases.all.filter { $0.name == "graceful-restart" }
+            let report = try await Runner([crashing, write] + restart, options: options).run()
+
+            #expect(report.results.map(\.outcome.word) == ["FAIL", "pass", "pass"])
+            for format in ReportFormat.allCases { #expect(report.text(format).contains("panic: range.go:42")) }
+            #expect(servers(in: directory).count == 4 && !hasServer(in: directory))
+        }
+
+        @Test("a frozen endpoint stops the run, even under a load that the case waits for")
+        func frozen() async throws {
+            try await ConformanceTests.withMartlet { server, options in
+                options.patience = .zero
+                let freezing = Case("kv", "freezing", doc: "", timeout: .seconds(5)) { context in
+                    server.signal(SIGSTOP)
+                    await Task { await WriteLoad(context).run() }.value
+                }
+                let report = try await Runner([freezing, write], options: options).run()
+
+                #expect(report.results.map(\.outcome.word) == ["FAIL"])
+                #expect(report.stopReason?.contains("does not respond") == true)
+            }
+        }
+
+        @Test("timeouts stop the run, even if the store still serves reads")
+        func timeouts() async throws {
+            try await ConformanceTests.withMartlet { _, options in
+                options.isExclusive = true
+                options.patience = .zero
+                options.timeoutBudget = .milliseconds(100)
+                let waiting = try ConformanceTests.makeCase("[{watch: w, create: {key: a}}, {expect: w, within: 100}]")
+                let report = try await Runner([waiting, write], options: options).run()
+
+                #expect(report.results.count == 1 && report.stopReason?.contains("hangs") == true)
+            }
+        }
+
+        @Test("a failure in Swift shows its request, its response, the expectation and a command")
+        func details() async throws {
+            try await ConformanceTests.withMartlet { _, options in
+                let wrongValue = Case("kv", "value[a]", doc: "") { context in
+                    try await context.put("a", "stored")
+                    let revision = try await context.revision()
+                    await WriteLoad(context).run(count: 20)
+                    try context.expectEqual(revision, 7, "the revision")
+                }
+                let error = Case("kv", "error", doc: "") { try await $0.put("a", lease: 5) }
+                let report = try await Runner([wrongValue, error], options: options).run()
+
+                let parts = [
+                    "KV/Put {key: ", "value: 'stored'", "revision: 2", "expected 7, got 2", "lease: 5",
+                    "martlet-conformance --exact --case 'kv/value[a]'", "expected success",
+                ]
+                for format in ReportFormat.allCases {
+                    #expect(parts.filter { !report.text(format).contains($0) } == [])
+                }
+            }
+        }
+
+        @Test("SIGTERM writes the report so far, and no signal leaves a server", arguments: [SIGTERM, SIGKILL])
+        func interrupted(signal: Int32) async throws {
+            let directory = try TemporaryFolder("interrupted")
+            defer { directory.remove() }
+            let cases = """
+                {area: kv, doc: a,
+                 cases: [{name: mine-1, steps: []}, {name: mine-2, needs: fresh, steps: [{sleep: 99999}]}]}
+                """
+            try cases.write(toFile: directory.path("cases.yaml"), atomically: true, encoding: .utf8)
+
+            let log = directory.path("log")
+            let suite = try ChildProcess(
+                [
+                    Binaries.martlet() + "-conformance", "--server-command", wrapper(in: directory), "--case", "mine-",
+                    "--cases", directory.root, "--format", "json", "--report", directory.path("report"),
+                ], environment: ["TMPDIR": directory.root], output: log, errors: log)
+            try await eventually("the second case starts its server") { servers(in: directory).count == 2 }
+            suite.signal(signal)
+
+            #expect(await suite.wait(atMost: .seconds(60)) == 128 + signal)
+            try await eventually("the servers exit") { !hasServer(in: directory) }
+            guard signal == SIGTERM else { return }
+
+            let report = try RunReport(json: Shell.read(directory.path("report")))
+            #expect(report.results.map(\.id) == ["kv/mine-1"])
+            #expect(report.text(.junit).contains("<error message=\"The run stopped after 1 of 2 cases"))
+        }
+    }
+}

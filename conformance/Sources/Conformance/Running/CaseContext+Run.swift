@@ -1,0 +1,45 @@
+import MartletTransport
+
+extension CaseContext {
+    /// Runs a case until it returns, its time is up, `hasCrashed` is true, or the task is cancelled. Afterwards the
+    /// case can send no more requests. Returns the outcome, and the calls that led to a failure.
+    func run(_ item: Case, hasCrashed: @escaping @Sendable () -> Bool) async -> (outcome: Outcome, calls: [Exchange]) {
+        let transcript = Transcript()
+        let error = await Transcript.$current.withValue(transcript) { await failure(of: item, hasCrashed) }
+        let lastCalls = error == nil ? [] : transcript.lastCalls
+        let lastError = error is RPCStatus ? transcript.lastError : nil
+        await disconnect()
+
+        if let refusal = target.requestGuard.refusal { return (.skipped(refusal), []) }
+        switch error {
+        case nil: return (.passed, [])
+        case let skip as CaseSkip: return (.skipped(skip.description), [])
+        case let failure as CaseFailure: return (.failed(failure.description), failure.calls)
+        case let status as RPCStatus:
+            return (.failed("expected success, got \(status)"), lastError.map { [$0] } ?? lastCalls)
+        case let other?: return (.failed("\(other)"), lastCalls)
+        }
+    }
+
+    /// A task group does not fit here: it would wait for a case that is stuck on a server that hangs.
+    private func failure(of item: Case, _ hasCrashed: @escaping @Sendable () -> Bool) async -> (any Error)? {
+        let (errors, continuation) = AsyncStream.makeStream(of: (any Error).self)
+        let body = Task {
+            do { try await item.body(self) } catch { continuation.yield(error) }
+            continuation.finish()
+        }
+        defer { body.cancel() }
+
+        let watchdog = Task {
+            // A case may wait several times, one after another.
+            let limit = max(item.timeout, Patience.least * 3)
+            let deadline = ContinuousClock.now + limit
+            while ContinuousClock.now < deadline, !hasCrashed() { try await Task.sleep(for: .milliseconds(100)) }
+            continuation.yield(CaseFailure(hasCrashed() ? "the case could not finish" : "not done within \(limit)"))
+        }
+        defer { watchdog.cancel() }
+
+        for await error in errors { return error }
+        return Task.isCancelled ? CancellationError() : nil
+    }
+}
