@@ -91,11 +91,8 @@ package struct Scope: Sendable {
         case "$prefixEnd": return .bytes(KeyRange.prefixEnd(Array((prefix + argument).utf8)))
         case "$repeat":
             let count = try integer(fields.first { $0.name == "$count" }?.value ?? .integer(1))
-            let unit = Array(argument.utf8)
-            var made: [UInt8] = kind == .key ? Array(prefix.utf8) : []
-            made.reserveCapacity(made.count + unit.count * Int(count))
-            for _ in 0..<count { made += unit }
-            return .bytes(made)
+            guard let times = Int(exactly: count), times >= 0 else { throw SuiteError("$count: \(count) is invalid") }
+            return bytes(.text(String(repeating: argument, count: times)), kind)
         case "$text": return .text(argument)
         default: return nil
         }
