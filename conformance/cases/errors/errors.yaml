@@ -9,7 +9,7 @@ cases:
       - {row: range-with-end, method: KV/Range, request: {range_end: z}}
       - {row: put, method: KV/Put, request: {value: x}}
       - {row: delete, method: KV/DeleteRange, request: {}}
-      - {row: delete-with-end, method: KV/DeleteRange, request: {range_end: z}}
+      - {row: delete-with-end, needs: private, method: KV/DeleteRange, request: {range_end: z}}
       - {row: txn-put, method: KV/Txn, request: {success: [{request_put: {value: x}}]}}
       - {row: txn-range-in-failure, method: KV/Txn, request: {failure: [{request_range: {}}]}}
       - {row: txn-compare, method: KV/Txn, request: {compare: [{target: VERSION, version: 0}]}}
