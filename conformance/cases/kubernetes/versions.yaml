@@ -27,6 +27,16 @@ cases:
           - {call: KV/Range, endpoint: other, request: {key: leases/a, limit: 1}, response: {kvs: [{value: "v${i}", mod_revision: $rev}]}}
           - {call: KV/Range, request: {key: leases/, range_end: {$prefixEnd: leases/}}, response: {header: {revision: $rev}, kvs: [{value: "v${i}"}]}}
 
+  - name: each-update-once
+    doc: A watch that keeps up with the writes gets each of them exactly once [etcd3, watcher.go]
+    steps:
+      - {put: {leases/a: first}, save: {rev: header.revision}}
+      - {watch: w, create: {key: leases/, range_end: {$prefixEnd: leases/}, start_revision: $rev+1, prev_kv: true}, metadata: {hasleader: "true"}}
+      - repeat: 50
+        steps:
+          - {put: {leases/a: "v${i}"}, save: {rev: header.revision}}
+          - {events: w, list: [{kv: {value: "v${i}", mod_revision: $rev}}]}
+
   - name: recreated-object
     doc: An object with the name of a deleted one is a new object, also for a watch from an older revision [etcd3, event.go]
     steps:
