@@ -8,7 +8,7 @@ import Testing
 ///
 /// The tests start real servers: the reference etcd from `MARTLET_REFERENCE` and Martlet from `MARTLET_BIN`, which
 /// `make test-servers` sets. Each test has its own servers, because cases expect exact revisions.
-@Suite("Conformance", .timeLimit(.minutes(15))) struct ConformanceTests {
+@Suite("Conformance", .needsOptimisedServer, .timeLimit(.minutes(15))) struct ConformanceTests {
     /// The repository's directory of case files.
     static let casesDirectory =
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
