@@ -122,7 +122,9 @@ import Testing
         case .replaceLog: return mayRepair && hasOthers && disk.store == .sound && !isWhole
         // Only a store that has never had a leader is set aside although it is sound.
         case .moveAside: return isWhole ? flags.repairs && disk.log == .untouched && facts.origin != nil : mayRepair
-        case .beginRecovery: return flags.repairs && isWhole
+        case .beginRecovery:
+            let hasTwin = hasOthers && peers.ownAddress == .answered
+            return flags.repairs && isWhole || hasTwin && disk.log == .sound && !knowsOfLoss
         case .beginAnew: return disk.store == .empty && disk.log == .waiting && facts.previousRun == .nobodyHasData
         case .giveWay(.superseded): return facts.previousRun == .superseded
         case .giveWay(let marker): return marker == .displaced && facts.previousRun == met && facts.origin != nil
@@ -205,6 +207,15 @@ import Testing
         #expect(step(.answered, [.recovering]) == .refuse(StartRefusal(.oldMachine, member: holder)))
     }
 
+    @Test func aSoleVoterBeginsNoRecoveryThatNobodyCouldLead() {
+        let step = Self.stepWithData { facts, disk in
+            disk.stored = Self.cluster(2)
+            disk.stored?.members[1].isLearner = true
+            facts.peers.ownAddress = .answered
+        }
+        #expect(step.kind == .refuse)
+    }
+
     @Test func aMemberThatHasMetItsTwinStopsOnlyIfTheTwinStillResponds() {
         func step(_ reply: StartFacts.Reply, predatesMove: Bool = false) -> StartStep {
             Self.stepWithData { facts, _ in
@@ -215,7 +226,7 @@ import Testing
 
         #expect(step(.notAsked) == .ask(.ownAddress))
         #expect(step(.silent) == .serve)
-        #expect(step(.answered).kind == .refuse)
+        #expect(step(.answered).kind == .beginRecovery)
         #expect(step(.silent, predatesMove: true).kind == .beginRecovery)
     }
 

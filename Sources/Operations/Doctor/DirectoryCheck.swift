@@ -170,8 +170,8 @@ package struct DirectoryCheck {
 
     /// Adds a finding for each marker in the log's directory that keeps the member from starting or from voting.
     private func checkStartMarkers(_ examination: inout Examination) throws {
-        if try StartMarkers(in: logDirectory, files).has(.moved) {
-            examination.addDiskFromBeforeMove()
+        if try StartMarkers(in: logDirectory, files).has(.duplicate) {
+            examination.addDuplicateDisk()
         } else if try LostLog(in: logDirectory, files).isRecovering() {
             examination.add(
                 .warning, .recovering, "The member has lost its log, and has not recovered yet.",

@@ -30,7 +30,7 @@ extension ClusterTests {
             try await old.start()
             try await eventually("it has recovered") { old.log.contains("recovered: this member votes again") }
             try await waitUntilRecorded(old, by: [a, b])
-            #expect(!FileManager.default.fileExists(atPath: old.data + "/member/wal/moved"))
+            #expect(!FileManager.default.fileExists(atPath: old.data + "/member/wal/duplicate"))
             #expect(try await !findings(at: a).contains("duplicate-member"))
             for host in [a, b, old, new] { host.remove() }
         }
@@ -67,6 +67,27 @@ extension ClusterTests {
             try await waitUntilRecorded(old, by: [a, b, old])
             try await eventually("the write is kept") { try await old.run("get late").output == "late\n1\n" }
             for host in [a, b, old, new] { host.remove() }
+        }
+
+        @Test("a clone that was refused recovers before it replaces one of two members")
+        func refusedCloneRecovers() async throws {
+            let a = try ManagedHost("a")
+            let original = try ManagedHost("b")
+            try await a.start("--cluster-init")
+            try await original.start("--join", try await a.token())
+            try await original.waitUntilVoting()
+            let clone = try original.copyToNewMachine()
+            try await original.start()
+
+            #expect(try await clone.refusal().contains("is a copy of that member"))
+            #expect(FileManager.default.fileExists(atPath: clone.data + "/member/wal/recovering"))
+
+            try await write("late", at: original)
+            original.kill()
+            try await clone.start()
+            try await waitUntilRecorded(clone, by: [a, clone])
+            try await eventually("the write is kept") { try await clone.run("get late").output == "late\n1\n" }
+            for host in [a, original, clone] { host.remove() }
         }
 
         // MARK: The guard stays quiet
@@ -128,6 +149,20 @@ extension ClusterTests {
             try await waitUntilRecorded(c, by: [a, b, c])
             expectQuiet([a, b, c])
             for host in [a, b, c, target] { host.remove() }
+        }
+
+        @Test("a member that listens on all interfaces needs no recovery when another of its addresses is recorded")
+        func updateToAnotherInterface() async throws {
+            let (a, b, c) = try await cluster()
+            let id = try await a.lines("member list").first { $0.contains(", c, ") }?.prefix { $0 != "," } ?? ""
+            c.kill()
+            try await write("before", at: a)
+            try await a.lines("member update \(id) --peer-urls=\(c.peerURL.replacing("127.0.0.1", with: "127.0.0.2"))")
+            b.kill()
+
+            try await c.start("--listen-peer-urls", c.peerURL.replacing("127.0.0.1", with: "0.0.0.0"))
+            expectQuiet([a, c])
+            for host in [a, b, c] { host.remove() }
         }
 
         // MARK: Two releases

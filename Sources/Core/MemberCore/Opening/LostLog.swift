@@ -60,7 +60,7 @@ package struct LostLog {
 
     /// Lets the member vote from its next opening on, like any other.
     package func endRecovery() throws(IOError) {
-        try markers.clear(.moved)
+        try markers.clear(.duplicate)
         try markers.clear(.lossAccepted)
         try markers.clear(.recovering)
         try markers.clear(.emptied)

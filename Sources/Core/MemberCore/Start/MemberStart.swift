@@ -91,8 +91,8 @@ package final class MemberStart {
             if facts.previousRun != .none { facts.previousRun = .handled }
         case .beginRecovery:
             try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: hasNoPast) }
-            if facts.predatesMove {
-                try orStop { () throws(IOError) in try markers.set(.moved) }
+            if facts.isDuplicate {
+                try orStop { () throws(IOError) in try markers.set(.duplicate) }
             }
             facts.previousRun = .handled
         case .beginAnew:

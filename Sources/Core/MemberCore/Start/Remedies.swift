@@ -104,7 +104,7 @@ package struct Remedies: Sendable {
         case .startAsNewMember: "To make this machine an additional member, \(clearing), and \(adding)"
         case .retireOldMachine:
             "Disable the service or remove the container on this machine. To move the member back instead, stop it on "
-                + "the new machine, and start it here again"
+                + "the new machine, and start it here while a majority of the members is running"
         case .putKeyBack(let member): "Put the directory back, or \(replacing(member))"
         case .shrinkFirst: "Start without --cluster-init, and remove the other members first"
         }

@@ -210,11 +210,14 @@ package struct StartFacts: Sendable, Equatable {
         return AddressRecord(urls: own.peerURLs, index: disk.storedIndex)
     }
 
-    /// True if the member would vote on the strength of its log, without a recovery or the operator's override.
-    package var trustsItsLog: Bool {
-        guard let disk else { return false }
+    /// True if the member would vote on the strength of its log, and another voter could lead its recovery.
+    package var canBeginRecovery: Bool {
+        guard let disk, let known, known.others.contains(where: { !$0.isLearner }) else { return false }
         return disk.log == .sound && disk.markers.isDisjoint(with: [.recovering, .lossAccepted])
     }
+
+    /// True if another disk may have voted as this member.
+    var isDuplicate: Bool { predatesMove || peers.ownAddress == .answered }
 
     /// True if this start or the run before it has found that the disk is from before a move.
     var predatesMove: Bool { peers.predatesMove || previousRun == .addressInDoubt(predatesMove: true) }

@@ -9,8 +9,8 @@ package enum StartMarker: String, Sendable, CaseIterable {
     case lossAccepted = "loss-accepted"
     /// The recovery has begun on an empty disk.
     case emptied
-    /// The recovery has begun because the disk is from before the member's move. Only the doctor reads this marker.
-    case moved
+    /// The recovery has begun because the member has run on another disk. Only the doctor reads this marker.
+    case duplicate
     /// The last start had `--force-new-cluster`, or the data were restored after it.
     case forced
     /// The member has founded a cluster, and has then met one that knows it from before.

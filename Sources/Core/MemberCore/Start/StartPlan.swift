@@ -102,9 +102,13 @@ package struct StartPlan {
             }
         }
 
-        // The recovery begins before a refusal, because a later start may find nobody who knows of the move.
-        if facts.predatesMove, facts.trustsItsLog {
-            return .beginRecovery(reason: "this disk is from before the member's move to another address")
+        // The recovery begins before a refusal, because a later start may find nobody who knows of the other disk.
+        if facts.isDuplicate, facts.canBeginRecovery {
+            let reason: String =
+                facts.predatesMove
+                ? "this disk is from before the member's move to another address"
+                : "the member runs on another disk"
+            return .beginRecovery(reason: reason)
         }
         guard peers.ownAddress == .answered else { return nil }
 

@@ -11,13 +11,13 @@ extension Examination {
         }
     }
 
-    /// Adds the finding for a stopped member whose disk was left behind by a move.
-    package mutating func addDiskFromBeforeMove() {
+    /// Adds the finding for a stopped member whose disk is a clone, or was left behind by a move.
+    package mutating func addDuplicateDisk() {
         add(
             .warning, .duplicateMember,
-            "The member has moved to another address, and this data is from before the move.",
-            why: "It does not start while the member runs at the new address. Otherwise it recovers before it votes.",
-            remedy: "If the new machine is gone, start the member here. If the new machine is in use, run this here:",
+            "The member has run on another machine, and this data is an older copy.",
+            why: "It does not start while the member runs there. Otherwise it recovers before it votes.",
+            remedy: "If that machine is gone, start the member here. If it is in use, run this here:",
             command: "systemctl disable --now \(service)")
     }
 

@@ -204,6 +204,9 @@ struct MemberUpkeep: Sendable {
 
     private mutating func move(_ own: ClusterMember, _ table: MemberTable) async {
         guard .now() >= nextMove else { return }
+        // One of two voters cannot vouch for the other's recovery while a membership change is pending.
+        guard !raft.isRecovering.load(ordering: .acquiring) else { return }
+
         let change = AddressChange(recorded: own.peerURLs, given: configuration.givenPeerURLs)
         let urls: [String] = change.urlsToRecord(by: own.id, table)
         if urls == own.peerURLs { return }

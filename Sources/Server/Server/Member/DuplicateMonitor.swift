@@ -28,7 +28,7 @@ final class DuplicateMonitor: Sendable {
     private let context: MemberContext
     private let questions: PeerQuestions
     private let storedAddress: AddressRecord?
-    private let trustsItsLog: Bool
+    private let canBeginRecovery: Bool
     private let checks: PacedChecks<Check>
     /// The peers that have been asked, and have not shown that this disk is from before a move.
     private let askedPeers = Mutex<Set<MemberID>>([])
@@ -39,14 +39,14 @@ final class DuplicateMonitor: Sendable {
         self.questions = questions
         checks = PacedChecks(context.inboxes)
         storedAddress = opened.storedAddress
-        trustsItsLog = opened.trustsItsLog
+        canBeginRecovery = opened.canBeginRecovery
     }
 
     // MARK: This member
 
     /// A process that has had a leader was the member until a moment ago. If the cluster records another address now,
     /// the operator has run `member update` in preparation for a move.
-    private var mayPredateMove: Bool { trustsItsLog && context.metrics.leaderChanges.current == 0 }
+    private var mayPredateMove: Bool { canBeginRecovery && context.metrics.leaderChanges.current == 0 }
 
     /// Checks this member's address if another process disagrees about it.
     func compare(_ own: MemberIntroduction, with other: MemberIntroduction) {
@@ -57,14 +57,22 @@ final class DuplicateMonitor: Sendable {
         }
     }
 
+    /// Restarts the member at once if a peer's response shows that this disk is from before a move.
+    func checkResponse(_ response: MemberIntroduction, to own: MemberIntroduction) {
+        var survey = AddressSurvey(own, stored: storedAddress)
+        survey.add(response)
+        restartIfNeeded(after: survey, mayPredateMove: mayPredateMove)
+    }
+
     /// Restarts the member if it must stop or recover. The start asks again, and only the start refuses.
     func checkAddress(of own: MemberIntroduction) {
         guard !own.cluster.others.isEmpty else { return }
 
-        checks.run(.ownAddress) { [self] in
+        // A leader that appears during the survey does not excuse the disk.
+        checks.run(.ownAddress) { [self, mayPredateMove] in
             let empty = AddressSurvey(own, stored: storedAddress)
             let survey: AddressSurvey = await questions.complete(empty, timeout: PeerQuestions.joinTimeout)
-            restartIfNeeded(after: survey)
+            restartIfNeeded(after: survey, mayPredateMove: mayPredateMove)
         }
     }
 
@@ -92,13 +100,13 @@ final class DuplicateMonitor: Sendable {
             guard error.code == .unimplemented else { return }
         }
 
-        if restartIfNeeded(after: survey) { return }
+        if restartIfNeeded(after: survey, mayPredateMove: true) { return }
         askedPeers.withLock { _ = $0.insert(peer) }
     }
 
     /// Returns true if the member restarts.
     @discardableResult
-    private func restartIfNeeded(after survey: AddressSurvey) -> Bool {
+    private func restartIfNeeded(after survey: AddressSurvey, mayPredateMove: Bool) -> Bool {
         let predatesMove: Bool = mayPredateMove && survey.predatesMove(isLocal: context.configuration.isLocalPeerURL)
         guard predatesMove || survey.isAddressTaken else { return false }
 
@@ -141,6 +149,9 @@ final class DuplicateMonitor: Sendable {
     /// former URL until it has applied its log again.
     func disconnected(_ member: MemberID) {
         proofs.withLock { $0[member] = nil }
+
+        // The peer may know more when it comes back.
+        askedPeers.withLock { _ = $0.remove(member) }
     }
 
     private func shutOut(_ machine: OldMachine, holderURL: String) {

@@ -201,6 +201,7 @@ final class IdentityMonitor: Sendable {
         let response: Bytes? = try? await peers.call(
             to: member.id, method: PeerCallKind.meet.number, body: standing.encoded, timeout: PeerQuestions.joinTimeout)
         guard let other = response.flatMap(MemberIntroduction.init(decoding:)) else { return }
+        duplicates.checkResponse(other, to: standing)
         if met(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
     }
 
@@ -210,6 +211,7 @@ final class IdentityMonitor: Sendable {
         let found = await questions.meet(at: url, as: standing, expected: expected, isAnonymous: isFormer)
         guard let (other, contact) = found else { return false }
         if other.process == MemberIntroduction.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
+        if contact.isDialled { duplicates.checkResponse(other, to: standing) }
         if met(other, at: url, contact) == .together { learnMembers(of: other) }
         return true
     }

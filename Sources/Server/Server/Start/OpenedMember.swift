@@ -14,6 +14,6 @@ struct OpenedMember {
     let isBeside: Bool
     /// See `StartFacts.storedAddress`.
     let storedAddress: AddressRecord?
-    /// See `StartFacts.trustsItsLog`.
-    let trustsItsLog: Bool
+    /// See `StartFacts.canBeginRecovery`.
+    let canBeginRecovery: Bool
 }

@@ -43,6 +43,14 @@ extension ServerConfiguration {
     /// Returns whether this member advertises a peer URL's address, or listens there.
     func isLocalPeerURL(_ text: String) -> Bool {
         guard let url = try? ServerURL(text) else { return false }
-        return (initialAdvertisePeerURLs + listenPeerURLs).contains { $0.address == url.address }
+        if (initialAdvertisePeerURLs + listenPeerURLs).contains(where: { $0.address == url.address }) { return true }
+
+        guard case .tcp(let host, let port) = url.address else { return false }
+        let isOwnIPAddress: Bool = (try? SocketAddress(ipAddress: host, port: port)) != nil && !url.isForeign
+        let listensEverywhere: Bool = listenPeerURLs.contains { listener in
+            guard case .tcp(let host, port) = listener.address else { return false }
+            return host == "0.0.0.0" || host == "::"
+        }
+        return isOwnIPAddress && listensEverywhere
     }
 }

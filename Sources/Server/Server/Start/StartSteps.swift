@@ -192,7 +192,7 @@ final class StartSteps {
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
             ancestors: restored.map(\.history) + ended.map(\.history),
             isBeside: start.facts.disk?.markers.contains(.beside) == true,
-            storedAddress: start.facts.storedAddress, trustsItsLog: start.facts.trustsItsLog)
+            storedAddress: start.facts.storedAddress, canBeginRecovery: start.facts.canBeginRecovery)
     }
 
     // MARK: The log
