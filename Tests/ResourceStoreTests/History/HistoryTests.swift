@@ -61,6 +61,24 @@ extension ResourceStoreTests {
             #expect(history.changes(at: 1).hasSuffix("+# other fields, in protobuf: 5 bytes, after\n"))
         }
 
+        @Test("a Secret's metadata is shown, except for compressed copies and misplaced values")
+        func secretMetadata() {
+            func shown(_ metadata: JSONValue, showsSecrets: Bool = false) -> String {
+                let secret: JSONValue = ["apiVersion": "v1", "kind": "Secret", "metadata": metadata]
+                return VersionDiff(resource: Resource(name: "secrets"), showsSecrets: showsSecrets)
+                    .hunks(from: nil, to: secret.bytes)
+            }
+
+            let copy: JSONValue = ["annotations": ["objectset.rio.cattle.io/applied": "H4sIAAAA", "team": "shop"]]
+            #expect(shown(copy).contains("applied: (8 bytes)") && shown(copy).contains("team: shop"))
+            #expect(shown(copy, showsSecrets: true).contains("H4sIAAAA"))
+
+            let owned: JSONValue = ["ownerReferences": [["name": "db", "controller": true]]]
+            let misplaced: JSONValue = ["ownerReferences": [["name": "db", "stringData": ["password": "hunter2"]]]]
+            #expect(shown(owned).contains("name: db"))
+            #expect(!shown(misplaced).contains("hunter2"))
+        }
+
         @Test("backups continue the store's history, and a gap between them is named")
         func backups() async throws {
             try await Tool.with { tool in

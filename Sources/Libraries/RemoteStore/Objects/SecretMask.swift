@@ -11,8 +11,13 @@ package enum SecretMask {
         "deletionTimestamp", "deletionGracePeriodSeconds",
     ]
     private static let metadataCollections: Set<String> = [
-        "labels", "annotations", "ownerReferences", "finalizers", "managedFields",
+        "labels", "annotations", "finalizers", "managedFields",
     ]
+    private static let ownerFields: Set<String> = [
+        "apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion",
+    ]
+    /// How gzip and zip data begin in base64. k3s keeps such a copy of each object that it deploys in an annotation.
+    private static let compressedPrefixes = ["H4sI", "UEsDB"]
     private static let valueFields = ["data", "stringData"]
 
     /// True for a Secret, also with a wrong group or a misspelt kind, and for an object that has one among its `items`.
@@ -68,7 +73,12 @@ package enum SecretMask {
 
         guard steps.first == "metadata" else { return false }
         if metadataCollections.contains(steps[1]) { return true }
+        if steps[1] == "ownerReferences" { return (value.array ?? [value]).allSatisfy(isOwnerReference) }
         return steps.count == 2 && isScalar && metadataScalars.contains(steps[1])
+    }
+
+    private static func isOwnerReference(_ value: JSONValue) -> Bool {
+        value.object?.keys.allSatisfy(ownerFields.contains) ?? false
     }
 
     private static func size(of value: JSONValue, at steps: [String]) -> String? {
@@ -84,6 +94,9 @@ package enum SecretMask {
 
     private static func hasCopy(_ value: JSONValue) -> Bool {
         if let members = value.object { return members.values.contains(where: hasCopy) }
-        return value.string.map { text in valueFields.contains { text.contains("\"\($0)\"") } } ?? false
+        guard let text = value.string else { return false }
+
+        let isCompressed = compressedPrefixes.contains { text.hasPrefix($0) }
+        return isCompressed || valueFields.contains { text.contains("\"\($0)\"") }
     }
 }
