@@ -10,9 +10,13 @@ struct ExportDirectory {
     private static let markerName = "EXPORT-DID-NOT-FINISH.yaml"
     /// File systems allow 255 bytes. That leaves room for a digest and the extension.
     private static let nameBytesMax = 200
+    /// The C library declares `syncfs` only with _GNU_SOURCE, so Swift cannot import it.
+    private static let syncFileSystem = unsafeBitCast(
+        dlsym(nil, "syncfs"), to: (@convention(c) (Int32) -> Int32).self)
 
     private let path: String
     private var hasStarted = false
+    private var marker: String { "\(path)/\(Self.markerName)" }
 
     /// Creates nothing yet, so that an export which cannot read the store can simply be repeated.
     init(_ path: String) throws(ObjectStoreError) {
@@ -41,7 +45,11 @@ struct ExportDirectory {
 
     mutating func finish() throws(ObjectStoreError) {
         try start()
-        guard unlink("\(path)/\(Self.markerName)") == 0 else { throw Self.failure(path) }
+
+        // A power failure can leave unsynced files empty, and an apply would prune their objects. One sync of the file
+        // system is much faster than one for each file.
+        try syncMarker { Self.syncFileSystem($0) }
+        guard unlink(marker) == 0 else { throw Self.failure(path) }
     }
 
     private mutating func start() throws(ObjectStoreError) {
@@ -49,8 +57,19 @@ struct ExportDirectory {
         try Self.createDirectory(path)
 
         let text = "This export is incomplete. Remove the directory, and export again.\n"
-        hasStarted = try Self.createFile("\(path)/\(Self.markerName)", text, mode: 0o666)
+        hasStarted = try Self.createFile(marker, text, mode: 0o666)
         guard hasStarted else { throw .invalid("another export is writing into \(path)") }
+
+        // An apply would accept an empty marker.
+        try syncMarker { fsync($0) }
+    }
+
+    private func syncMarker(with sync: (_ descriptor: Int32) -> Int32) throws(ObjectStoreError) {
+        let file = open(marker, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw Self.failure(marker) }
+        defer { close(file) }
+
+        guard sync(file) == 0 else { throw Self.failure(path) }
     }
 
     /// A name as one component of a path. It contains no slash and does not begin with a dot. Capitals are escaped too,
