@@ -116,6 +116,7 @@ extension ResourceStoreTests {
                 let error = await #expect(throws: IncompleteExport.self) { try await store.export(to: self.directory) }
                 #expect(error?.failures.map(\.key) == ["/registry/configmaps/../../../up", "/registry/secrets/x/s"])
                 #expect(error?.report.warnings.first?.hasPrefix("apply will refuse") == true)
+                #expect(error?.report.warnings.last?.hasPrefix("the export is incomplete") == true)
 
                 let files = try FileManager.default.subpathsOfDirectory(atPath: scratch.root).filter {
                     $0.hasSuffix(".yaml")

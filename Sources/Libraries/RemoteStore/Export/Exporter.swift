@@ -49,6 +49,9 @@ package struct Exporter {
 
         warnings += types.compactMap { warning(about: $0.value, in: $0.key) }.sorted()
         if count == 0, failures.isEmpty { warnings.append("no object was found, so the directory is empty") }
+        if !failures.isEmpty {
+            warnings.append("the export is incomplete, so pruning with it can delete the objects that it lacks")
+        }
 
         let report = ExportReport(
             resourceVersion: ResourceVersion(rawValue: revision), objectCount: count, warnings: warnings)

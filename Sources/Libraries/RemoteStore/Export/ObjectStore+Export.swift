@@ -20,7 +20,7 @@ public struct ExportReport: Sendable {
     public let resourceVersion: ResourceVersion
     /// The number of files that were written.
     public let objectCount: Int
-    /// Files that an apply would refuse, or would store under another key. One line each.
+    /// What could go wrong in an apply of the files, such as a file that it would refuse. One line each.
     public let warnings: [String]
 }
 
