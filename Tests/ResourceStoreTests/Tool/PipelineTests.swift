@@ -95,6 +95,8 @@ extension ResourceStoreTests {
                     let result = try await tool.run("apply", flag, app)
                     #expect(result.exitStatus != 0 && result.errors.contains("`kubectl kustomize "))
                 }
+                #expect(try await tool.run("apply", "-k", app).exitStatus == 1)
+                #expect(try await tool.run("diff", "-k", app).exitStatus == 2)
             }
         }
 

@@ -84,7 +84,7 @@ struct ManifestOptions: ParsableArguments {
 
     func refuseKustomize() throws(CommandError) {
         guard let kustomize else { return }
-        throw .badArguments(
+        throw .failure(
             "-k is not supported: pipe `kubectl kustomize \(shellWord(kustomize))` into this command, with -f -")
     }
 }
