@@ -16,7 +16,8 @@ enum TransportCases {
             doc: "A stream ends with DEADLINE_EXCEEDED when its deadline has passed [gRPC deadlines]"
         ) { context in
             let channel = try await context.connect()
-            let stream = channel.stream(Method(.watch), deadline: .now() + .milliseconds(400))
+            let deadline = NIODeadline.now() + .milliseconds(400)
+            let stream = channel.stream(Method(.watch), deadline: deadline)
             // The watch is usually created before the deadline.
             try? await WatchReader(stream).send(context.watchRequest("a"))
             var item = await stream.next(within: .seconds(5).patient)
@@ -28,7 +29,10 @@ enum TransportCases {
             guard case .end(let status)? = item else { throw CaseFailure("the stream goes on after its deadline") }
             // Either the client's or the server's deadline passes first. etcd's own response has Go's text and no code.
             let isServers = status.code == .unknown && status.message == "context deadline exceeded"
-            try context.expect(status.code == .deadlineExceeded || isServers, "the stream ended with \(status)")
+            // grpc-go's server resets the stream at the deadline, and its client reports that as DEADLINE_EXCEEDED.
+            let isResetAtDeadline = status.code == .cancelled && NIODeadline.now() >= deadline
+            try context.expect(
+                status.code == .deadlineExceeded || isServers || isResetAtDeadline, "the stream ended with \(status)")
         },
         Case(
             "transport", "cancellation",
