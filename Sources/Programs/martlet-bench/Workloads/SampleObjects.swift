@@ -168,7 +168,7 @@ struct SampleObjects: Sendable {
 struct SampleOptions: ParsableArguments {
     @Option(
         help: """
-            Folder of manifests for the stored objects; by default manifests/samples. With an empty name \
+            Directory of manifests for the stored objects; by default manifests/samples. With an empty name \
             or without that directory, values are random bytes.
             """)
     var samples: String?
