@@ -10,7 +10,7 @@ extension ConformanceTests {
         private let write = Case("kv", "write", doc: "") { try await $0.put("a") }
 
         /// A script that runs Martlet as its child, records the child's ID, and complains when the child exits.
-        private func wrapper(in directory: TemporaryFolder) throws -> String {
+        private func wrapper(in directory: TestDirectory) throws -> String {
             let script = """
                 '\(try Binaries.martlet())' "$@" &
                 echo $! >>'\(directory.path("pids"))'
@@ -21,17 +21,17 @@ extension ConformanceTests {
             return "sh " + directory.path("store")
         }
 
-        private func servers(in directory: TemporaryFolder) -> [pid_t] {
+        private func servers(in directory: TestDirectory) -> [pid_t] {
             Shell.read(directory.path("pids")).split(separator: "\n").compactMap { pid_t($0) }
         }
 
-        private func hasServer(in directory: TemporaryFolder) -> Bool {
+        private func hasServer(in directory: TestDirectory) -> Bool {
             servers(in: directory).contains { Shell.read("/proc/\($0)/cmdline").contains("--data-dir") }
         }
 
         @Test("a crash fails one case, with the server's output, and no child of a script is left")
         func crash() async throws {
-            let directory = try TemporaryFolder("crash")
+            let directory = try TestDirectory("crash")
             defer { directory.remove() }
             var options = RunOptions()
             options.launcher = try ServerLauncher(command: wrapper(in: directory))
@@ -101,7 +101,7 @@ extension ConformanceTests {
 
         @Test("SIGTERM writes the report so far, and no signal leaves a server", arguments: [SIGTERM, SIGKILL])
         func interrupted(signal: Int32) async throws {
-            let directory = try TemporaryFolder("interrupted")
+            let directory = try TestDirectory("interrupted")
             defer { directory.remove() }
             let cases = """
                 {area: kv, doc: a,

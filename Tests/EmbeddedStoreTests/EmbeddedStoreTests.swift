@@ -18,7 +18,7 @@ import Testing
 
     @Test("a store on disk keeps its objects and locks its directory")
     func disk() async throws {
-        let folder = try TemporaryFolder("embedded")
+        let folder = try TestDirectory("embedded")
         defer { folder.remove() }
         let options = EmbeddedOptions(storage: .directory(folder.path("data")))
         let first = try await ObjectStore.embedded(options)

@@ -20,7 +20,7 @@ import Testing
 
     @Test("a program of 0.2.0 runs")
     func secondRelease() async throws {
-        let folder = try TemporaryFolder("program")
+        let folder = try TestDirectory("program")
         defer { folder.remove() }
         #expect(try await runSettings(in: folder.path("data")) == "red")
     }

@@ -8,9 +8,9 @@ import Testing
     private static let ofOneMember = ["Try it", "Store manifests"]
     private static let ofCluster = "Three members with mutual TLS"
 
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
 
-    init() throws { folder = try TemporaryFolder("readme") }
+    init() throws { folder = try TestDirectory("readme") }
 
     deinit { folder.remove() }
 

@@ -42,7 +42,7 @@ struct Transcript {
     }
 
     /// Runs the commands in a folder that stands for the clone, and compares what they print.
-    func check(in folder: TemporaryFolder, environment: [String: String] = [:]) async throws {
+    func check(in folder: TestDirectory, environment: [String: String] = [:]) async throws {
         let programs = URL(fileURLWithPath: try Binaries.martlet()).deletingLastPathComponent().path
         try FileManager.default.createDirectory(atPath: folder.path(".build-dev"), withIntermediateDirectories: true)
         try FileManager.default.createSymbolicLink(

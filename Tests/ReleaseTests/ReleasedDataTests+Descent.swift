@@ -5,7 +5,7 @@ import Testing
 
 /// What 0.6.0 has stored about a cluster's descent and addresses keeps its meaning.
 extension ReleasedDataTests {
-    private func administrator(of kind: String, in folder: TemporaryFolder) -> [String] {
+    private func administrator(of kind: String, in folder: TestDirectory) -> [String] {
         let pki = folder.path(kind + "/pki/")
         return ["--cacert", pki + "ca.crt", "--cert", pki + "client.crt", "--key", pki + "client.key"]
     }
@@ -20,7 +20,7 @@ extension ReleasedDataTests {
 
     @Test("an image of a member from before its cluster grew stops when that cluster runs")
     func oldImage() async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: "0.6.0/grown", replacement: "m1-old", in: folder)
         for server in servers { try server.launch() }
         try await expectEnd(of: servers[0], saying: "is an old image")
@@ -30,7 +30,7 @@ extension ReleasedDataTests {
 
     @Test("such an image that was forced keeps running, and reports the split")
     func forcedImage() async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: "0.6.0/grown", replacement: "m1-forced", in: folder)
         for server in servers { try server.launch() }
         try await expectSplit(at: servers[0])
@@ -40,7 +40,7 @@ extension ReleasedDataTests {
 
     @Test("a member that was restored at a new address finds its former peers, and reports the split")
     func formerPeers() async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         var servers = try await markedMembers(of: "0.6.0/grown", in: folder)
         try await unpack("m4-restored.tar.gz", of: try ReleasedState("0.6.0/grown"), into: folder)
         servers.append(try server("m4", directory: folder.path("grown/m4"), peerPort: try FreePorts.next()))
@@ -52,7 +52,7 @@ extension ReleasedDataTests {
 
     @Test("members keep running beside one that was restored with --ignore-running-members, and report the split")
     func beside() async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: "0.6.0/beside", in: folder)
         for server in servers { try server.launch() }
         let flags = administrator(of: "beside/m2", in: folder)
@@ -65,7 +65,7 @@ extension ReleasedDataTests {
 
     @Test("two members finish the exchange of their addresses")
     func swapped() async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let released = try ReleasedState("0.6.0/swapped")
         try await unpack("data.tar.gz", of: released, into: folder)
         let ports = [("m1", 12380), ("m2", 32380), ("m3", 22380)]
@@ -87,7 +87,7 @@ extension ReleasedDataTests {
 
     @Test("a restore takes the history that `setup --afresh` began, although the old one has a higher revision")
     func afresh() async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let released = try ReleasedState("0.6.0/host-afresh")
         try await unpack("place.tar.gz", of: released, into: folder)
         let source = [folder.path("place"), "--identity", released.folder + "/martlet-recovery.key"]

@@ -33,7 +33,7 @@ extension ReleasedDataTests {
 
     private func withAppliedStore(_ body: (AppliedStore) async throws -> Void) async throws {
         let released = try ReleasedState("0.7.0/manifests")
-        let directory = try TemporaryFolder("released")
+        let directory = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: directory)
         try await unpack("inputs.tar.gz", of: released, into: directory)
 

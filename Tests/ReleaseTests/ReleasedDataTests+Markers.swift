@@ -10,7 +10,7 @@ extension ReleasedDataTests {
     /// The members of a directory such as `0.5.0/pair`. The archive `replacement` takes the place of the member with
     /// which its name begins.
     func markedMembers(
-        of name: String, count: Int = 3, replacement: String? = nil, in folder: TemporaryFolder
+        of name: String, count: Int = 3, replacement: String? = nil, in folder: TestDirectory
     ) async throws -> [TestServer] {
         let released = try ReleasedState(name)
         let kind = String(name.drop { $0 != "/" }.dropFirst())
@@ -40,7 +40,7 @@ extension ReleasedDataTests {
         #expect(status != 0 && server.logText.contains(reason), "\(server.logTail)")
     }
 
-    func discard(_ servers: [TestServer], _ folder: TemporaryFolder) async {
+    func discard(_ servers: [TestServer], _ folder: TestDirectory) async {
         for server in servers { await server.discard() }
         folder.remove()
     }
@@ -55,7 +55,7 @@ extension ReleasedDataTests {
             ("0.6.0/grown", "m1-outgrown", "is an old image"),
         ])
     func refusal(_ name: String, archive: String, reason: String) async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: name, replacement: archive, in: folder)
         let marked = archive.hasPrefix("m1") ? servers[0] : servers[2]
         try marked.launch()
@@ -66,7 +66,7 @@ extension ReleasedDataTests {
 
     @Test("a member that has joined serves with its used token", arguments: releasesWithMarkers)
     func usedToken(_ release: String) async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/own-ca", in: folder)
         let token = Shell.read(folder.path("own-ca/token-of-m2")).trimmingCharacters(in: .whitespacesAndNewlines)
         try servers[0].launch()
@@ -82,7 +82,7 @@ extension ReleasedDataTests {
 
     @Test("an emptied member of two serves only after the operator has accepted a loss", arguments: releasesWithMarkers)
     func emptied(_ release: String) async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/pair", count: 2, replacement: "m2-emptied", in: folder)
         for server in servers { try server.launch() }
         try await wait(for: "accept-data-loss", in: servers[1])
@@ -103,7 +103,7 @@ extension ReleasedDataTests {
         "a member that has founded a cluster on an empty disk stops when its earlier cluster runs",
         arguments: releasesWithMarkers)
     func founded(_ release: String) async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/displaced", in: folder)
         for server in servers { try server.launch() }
         try await expectEnd(of: servers[0], saying: "has founded a cluster")
@@ -113,7 +113,7 @@ extension ReleasedDataTests {
 
     @Test("a restored member that has never started ignores --force-new-cluster", arguments: releasesWithMarkers)
     func forced(_ release: String) async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/just-restored", in: folder)
         try servers[0].launch(["--force-new-cluster"])
         for server in servers[1...] { try server.launch() }
@@ -127,7 +127,7 @@ extension ReleasedDataTests {
         "members that know of an absent member's recipient write no backup in clear text",
         arguments: releasesWithMarkers)
     func backupPeers(_ release: String) async throws {
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/backup-peers", in: folder)
         let place = folder.path("place")
         try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: false)

@@ -12,7 +12,7 @@ import Testing
         let port = try FreePorts.next()
         let client = "\(scheme)://127.0.0.1:\(port)"
         return try TestServer(
-            .martlet, folder: try TemporaryFolder("released-" + name), clientPort: port, peerPort: peerPort,
+            .martlet, folder: try TestDirectory("released-" + name), clientPort: port, peerPort: peerPort,
             scheme: scheme,
             arguments: [
                 "--name", name, "--data-dir", directory, "--listen-client-urls", client, "--advertise-client-urls",
@@ -25,12 +25,12 @@ import Testing
         try #require(result.exitStatus == 0, "\(command): \(result.errors)")
     }
 
-    func unpack(_ archive: String, of released: ReleasedState, into folder: TemporaryFolder) async throws {
+    func unpack(_ archive: String, of released: ReleasedState, into folder: TestDirectory) async throws {
         try await succeed(["tar", "-xzf", "\(released.folder)/\(archive)", "--no-same-owner", "-C", folder.root])
     }
 
     /// The members of an unpacked `data.tar.gz`. With their quota the stored alarm stays.
-    private func members(of name: String, in folder: TemporaryFolder) throws -> [TestServer] {
+    private func members(of name: String, in folder: TestDirectory) throws -> [TestServer] {
         let hasAlarm = !name.hasPrefix("0.7.0/log-only")
         let quota = hasAlarm ? ["--quota-backend-bytes", "100000"] : []
 
@@ -61,7 +61,7 @@ import Testing
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         let servers = try members(of: name, in: folder)
         for start in 1...2 {
@@ -80,7 +80,7 @@ import Testing
     @Test("the stored record of a recovery exposes a disk from before it", arguments: ["0.4.0", "0.5.0", "0.6.0"])
     func fence(_ release: String) async throws {
         let released = try ReleasedState(release + "/cluster")
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         try FileManager.default.removeItem(atPath: folder.path("cluster/m3"))
         try await unpack("m3-before-recovery.tar.gz", of: released, into: folder)
@@ -93,7 +93,7 @@ import Testing
         arguments: ["0.4.0", "0.5.0", "0.6.0"])
     func pair(_ release: String) async throws {
         let released = try ReleasedState(release + "/pair")
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         try FileManager.default.removeItem(atPath: folder.path("pair/m2/member/wal"))
         try await expectRecoveryOfLast(try members(of: "pair", in: folder), to: released)
@@ -124,7 +124,7 @@ import Testing
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         try await succeed(["sh", "-c", #"gzip -dcf "$0" >"$1""#, "\(released.folder)/\(file)", folder.path("snapshot")])
         let server = try await restored([folder.path("snapshot")], to: folder.path("data"))
         try await released.compareContents(server)
@@ -142,7 +142,7 @@ import Testing
         ])
     func chain(_ release: String, kind: String) async throws {
         let released = try ReleasedState("\(release)/backup-chain/\(kind)")
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         try await unpack("place.tar.gz", of: released, into: folder)
         let identity = kind == "encrypted" ? ["--identity", released.folder + "/identity.txt"] : []
         let place = [folder.path("place")] + identity
@@ -166,7 +166,7 @@ import Testing
         arguments: ["0.3.0", "0.4.0", "0.5.0", "0.6.0"])
     func ownAuthority(_ release: String) async throws {
         let released = try ReleasedState(release + "/own-ca")
-        let folder = try TemporaryFolder("released")
+        let folder = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         let servers = try (1...3).map { number in
             let peerPort = number * 10_000 + 2380

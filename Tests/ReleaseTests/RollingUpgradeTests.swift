@@ -12,13 +12,13 @@ import Testing
 struct RollingUpgradeTests {
     private static let flags = ["--heartbeat-interval", "20", "--election-timeout", "2000"]
 
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
     private let previous = (Binaries.environment("MARTLET_PREVIOUS") ?? "") + "/martlet"
     private let members: [ServerProcess]
     private let clients: [EtcdClient]
 
     init() throws {
-        folder = try TemporaryFolder("upgrade")
+        folder = try TestDirectory("upgrade")
         let all = try (1...3).map { [previous, folder] in
             try ServerProcess.Settings(command: [previous], folder: folder.path("m\($0)"), name: "m\($0)")
         }

@@ -3,11 +3,11 @@ import MartletServerProcesses
 
 /// A certificate authority and its certificates, which `openssl` creates in a folder.
 package struct Certificates: Sendable {
-    package let folder: TemporaryFolder
+    package let folder: TestDirectory
     package var authority: String { folder.path("ca.crt") }
 
     package init(name: String = "test CA") async throws {
-        folder = try TemporaryFolder("tls")
+        folder = try TestDirectory("tls")
         try await Self.openssl([
             "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
             "-keyout", folder.path("ca.key"), "-out", authority, "-subj", "/CN=\(name)",

@@ -13,7 +13,7 @@ package final class TestServer: Sendable {
     }
 
     package let kind: Kind
-    package let folder: TemporaryFolder
+    package let folder: TestDirectory
     package let clientPort: Int
     package let peerPort: Int
     private let scheme: String
@@ -27,7 +27,7 @@ package final class TestServer: Sendable {
         _ kind: Kind, _ extra: [String] = [], scheme: String = "http", dataFolder: String? = nil,
         environment: [String: String] = [:], wrapper: [String] = []
     ) throws {
-        let folder = try TemporaryFolder(kind.rawValue)
+        let folder = try TestDirectory(kind.rawValue)
         let (clientPort, peerPort) = (try FreePorts.next(), try FreePorts.next())
         let peer = "http://127.0.0.1:\(peerPort)"
         let client = "\(scheme)://127.0.0.1:\(clientPort)"
@@ -41,7 +41,7 @@ package final class TestServer: Sendable {
     /// Prepares a server with complete arguments, including its ports and its data directory. `environment` has
     /// additional variables. `wrapper` is a command that runs the server.
     package init(
-        _ kind: Kind, folder: TemporaryFolder, clientPort: Int, peerPort: Int, scheme: String = "http",
+        _ kind: Kind, folder: TestDirectory, clientPort: Int, peerPort: Int, scheme: String = "http",
         arguments: [String], environment: [String: String] = [:], wrapper: [String] = []
     ) throws {
         self.kind = kind

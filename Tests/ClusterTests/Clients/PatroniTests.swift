@@ -18,7 +18,7 @@ private struct DatabaseNode {
     let process: ChildProcess
     private let port: Int
 
-    init(_ name: String, in folder: TemporaryFolder, store: TestCluster) throws {
+    init(_ name: String, in folder: TestDirectory, store: TestCluster) throws {
         self.name = name
         log = folder.path(name + ".log")
         let port = try FreePorts.next(2)
@@ -70,7 +70,7 @@ extension ClusterTests {
             "The replica takes over when the primary and Martlet's leader are killed together",
             .needs("user namespaces") { try await Shell.run(DatabaseNode.machine + ["true"]).exitStatus == 0 })
         func failOver() async throws {
-            let folder = try TemporaryFolder("patroni")
+            let folder = try TestDirectory("patroni")
             try await withCluster(3) { cluster in
                 let nodes = try ["one", "two"].map { try DatabaseNode($0, in: folder, store: cluster) }
                 do { try await failOver(nodes, cluster) } catch {

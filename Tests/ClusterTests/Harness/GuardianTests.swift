@@ -8,7 +8,7 @@ extension ClusterTests {
         /// The shared guardian acts only when this program exits, so the test creates and releases its own guardian.
         @Test("watched processes end with the program, even suspended ones, and released processes stay")
         func processes() async throws {
-            let folder = try TemporaryFolder("guardian")
+            let folder = try TestDirectory("guardian")
             let children = try (0..<3).map { _ in
                 try ChildProcess(["sleep", "600"], output: folder.path("out"), errors: folder.path("out"))
             }
@@ -29,7 +29,7 @@ extension ClusterTests {
             "file systems are unmounted when the program ends, even frozen ones",
             .needsMounts)
         func mounts() async throws {
-            let folder = try TemporaryFolder("guardian")
+            let folder = try TestDirectory("guardian")
             let disk = try await TestDisk(in: folder)
             var guardian: Guardian? = Guardian()
             guardian?.watch(mount: disk.directory)

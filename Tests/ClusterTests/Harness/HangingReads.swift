@@ -5,9 +5,9 @@ import MartletTestSupport
 struct HangingReads: Sendable {
     private static let library = Task<String, any Error> { try await SlowDisk.build("hanging-reads") }
 
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
 
-    init() throws { folder = try TemporaryFolder("hanging-reads") }
+    init() throws { folder = try TestDirectory("hanging-reads") }
 
     /// The environment variables for the members.
     func environment() async throws -> [String: String] {

@@ -7,14 +7,14 @@ final class ManagedHost {
     let name: String
     /// The server binary of the next start; nil for the one under test.
     var binary: String?
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
     private var port: Int
     private var process: ChildProcess?
     private var starts = 0
 
     init(_ name: String) throws {
         self.name = name
-        folder = try TemporaryFolder("managed-\(name)")
+        folder = try TestDirectory("managed-\(name)")
         port = try FreePorts.next(2)
     }
 

@@ -18,7 +18,7 @@ struct SlowDisk: Sendable {
     private let path: String
 
     /// Creates the file with the delays inside a folder.
-    init(in folder: TemporaryFolder) throws {
+    init(in folder: TestDirectory) throws {
         path = folder.path("slow-disk")
         guard FileManager.default.createFile(atPath: path, contents: Data(count: 4096)) else {
             throw TestFailure("cannot make \(path)")
@@ -48,7 +48,7 @@ struct SlowDisk: Sendable {
     /// Compiles the file `Tests/NAME.c`, and returns the path of the library.
     static func build(_ name: String) async throws -> String {
         // The folder is not removed, because processes that outlive this program may still load the library.
-        let folder = try TemporaryFolder(name)
+        let folder = try TestDirectory(name)
         let source = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../\(name).c"
         let library = folder.path("slow.so")
         var reasons: [String] = []

@@ -110,7 +110,7 @@ final class TestCluster: Sendable {
     private func member(
         _ place: Place, cluster: String, clusterState: String
     ) async throws -> TestMember {
-        let folder = try TemporaryFolder("cluster-\(place.name)")
+        let folder = try TestDirectory("cluster-\(place.name)")
         let disk = hasDisks ? try await TestDisk(in: folder) : nil
         let slowDisk = hasSlowDisks ? try SlowDisk(in: folder) : nil
         let clientPort = try FreePorts.next()

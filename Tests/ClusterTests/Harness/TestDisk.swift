@@ -12,7 +12,7 @@ struct TestDisk: Sendable {
     private let image: String
 
     /// Creates the file system inside a folder and mounts it.
-    init(in folder: TemporaryFolder) async throws {
+    init(in folder: TestDirectory) async throws {
         image = folder.path("image")
         directory = folder.path("disk")
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)

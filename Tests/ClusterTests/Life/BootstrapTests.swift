@@ -50,7 +50,7 @@ extension ClusterTests {
             let header = try await first.client.status().header
             let arguments = first.arguments
             await cluster.stop()
-            let folder = try TemporaryFolder("etcd-identity")
+            let folder = try TestDirectory("etcd-identity")
             let etcd = try TestServer(
                 .etcd, folder: folder, clientPort: first.server.clientPort, peerPort: first.server.peerPort,
                 arguments: ["--data-dir", folder.path("data")] + arguments)

@@ -51,7 +51,7 @@ extension ClusterTests {
 
         @Test("its full disk raises no alarm at the servers, and its frozen disk delays no write", .needsMounts)
         func disk() async throws {
-            let folder = try TemporaryFolder("store-only")
+            let folder = try TestDirectory("store-only")
             let disk = try await TestDisk(in: folder)
             try FileManager.default.createSymbolicLink(atPath: nas.data, withDestinationPath: disk.directory)
             try nas.launchContainer(try await a.token("token create --store-only"))

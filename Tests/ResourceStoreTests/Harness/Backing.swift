@@ -30,7 +30,7 @@ func withStore<T: Sendable>(
     switch backing {
     case .memory: return try await using(ObjectStore.embedded(), body)
     case .disk:
-        let folder = try TemporaryFolder("store")
+        let folder = try TestDirectory("store")
         defer { folder.remove() }
         return try await using(
             ObjectStore.embedded(EmbeddedOptions(storage: .directory(folder.path("data")))), body)

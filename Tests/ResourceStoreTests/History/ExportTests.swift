@@ -7,10 +7,10 @@ import Testing
 
 extension ResourceStoreTests {
     @Suite("export") final class Export {
-        private let scratch: TemporaryFolder
+        private let scratch: TestDirectory
         private var directory: String { scratch.path("new/export") }
 
-        init() throws { scratch = try TemporaryFolder("export") }
+        init() throws { scratch = try TestDirectory("export") }
 
         deinit { scratch.remove() }
 

@@ -9,7 +9,7 @@ extension ResourceStoreTests {
     /// Runs the deployments of the manifests with their flags and certificates, on ports and in folders of the test.
     @Suite("deployments") struct Deployments {
         /// Makes the certificates with the script of the Job.
-        private static func certificates(_ folder: TemporaryFolder) async throws {
+        private static func certificates(_ folder: TestDirectory) async throws {
             let objects = try ManifestFiles.documents("deploy/kubernetes/certificates-job.yaml")
             let script = objects.compactMap { $0["data"]?["make.sh"]?.string }.first
             let made = try await Shell.run(
@@ -17,7 +17,7 @@ extension ResourceStoreTests {
             guard made.exitStatus == 0 else { throw TestFailure("the script fails: \(made.errors)") }
         }
 
-        private static func client(_ folder: TemporaryFolder, _ endpoints: [String]) throws -> ObjectStore {
+        private static func client(_ folder: TestDirectory, _ endpoints: [String]) throws -> ObjectStore {
             try ObjectStore.patient(
                 endpoints,
                 tls: .init(
@@ -27,7 +27,7 @@ extension ResourceStoreTests {
 
         /// Starts a server with the flags of a manifest. Values that belong to the cluster are replaced.
         private static func start(
-            _ flags: [String], _ folder: TemporaryFolder, _ replacements: [(String, String)], log: String
+            _ flags: [String], _ folder: TestDirectory, _ replacements: [(String, String)], log: String
         ) throws -> ChildProcess {
             let words = flags.map { flag in
                 replacements.reduce(flag) { $0.replacingOccurrences(of: $1.0, with: $1.1) }
@@ -63,7 +63,7 @@ extension ResourceStoreTests {
 
         @Test("the static pod's flags start a member that answers its probes and its clients")
         func kubeadm() async throws {
-            let folder = try TemporaryFolder("store")
+            let folder = try TestDirectory("store")
             defer { folder.remove() }
             try await Self.certificates(folder)
             let ports = try Self.freePorts(3)
@@ -88,7 +88,7 @@ extension ResourceStoreTests {
 
         @Test("the StatefulSet's flags and certificates make a cluster of three")
         func cluster() async throws {
-            let folder = try TemporaryFolder("store")
+            let folder = try TestDirectory("store")
             defer { folder.remove() }
             try await Self.certificates(folder)
             let ports = try Self.freePorts(9)
@@ -161,7 +161,7 @@ extension ResourceStoreTests {
 
         @Test("the Job makes missing certificates with the same authority, and replaces none")
         func certificatesAgain() async throws {
-            let folder = try TemporaryFolder("store")
+            let folder = try TestDirectory("store")
             defer { folder.remove() }
             // A fake kubectl that stores secrets in folders.
             let kubectl = """
@@ -215,7 +215,7 @@ extension ResourceStoreTests {
 
         @Test("the certificates of both kinds name all hosts that clients and members use")
         func names() async throws {
-            let folder = try TemporaryFolder("store")
+            let folder = try TestDirectory("store")
             defer { folder.remove() }
             try await Self.certificates(folder)
             let managed = try ManifestFiles.documents("deploy/kubernetes/certificates-cert-manager.yaml").first {
@@ -238,7 +238,7 @@ extension ResourceStoreTests {
         @Test("the server notifies systemd when it serves clients, and not before it has a leader")
         func notify() async throws {
             #expect(try ManifestFiles.text("deploy/systemd/martlet.service").contains("\nType=notify\n"))
-            let folder = try TemporaryFolder("store")
+            let folder = try TestDirectory("store")
             defer { folder.remove() }
             let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
             defer { close(descriptor) }

@@ -105,7 +105,7 @@ extension ResourceStoreTests {
 
         @Test("mutual TLS accepts only the right certificate")
         func tls() async throws {
-            let folder = try TemporaryFolder("store")
+            let folder = try TestDirectory("store")
             defer { folder.remove() }
             let script = """
                 set -e; cd \(folder.root)

@@ -7,7 +7,7 @@ import ResourceStore
 /// Runs `martletctl` on a store in this process, with a folder for manifests.
 struct Tool: Sendable {
     let store: ObjectStore
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     let endpoint: String
 
     var port: Int { endpoint.split(separator: ":").last.flatMap { Int($0) } ?? 0 }
@@ -16,7 +16,7 @@ struct Tool: Sendable {
     static func with<T: Sendable>(
         isolation: isolated (any Actor)? = #isolation, _ body: (Tool) async throws -> T
     ) async throws -> T {
-        let folder = try TemporaryFolder("tool")
+        let folder = try TestDirectory("tool")
         defer { folder.remove() }
         var options = EmbeddedOptions()
         options.clientURLs = ["http://127.0.0.1:0"]

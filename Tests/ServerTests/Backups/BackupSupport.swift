@@ -37,7 +37,7 @@ struct AgeKeyPair {
 
 /// The bucket of `Tests/Mocks/s3.py`.
 struct MockBucket {
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     let port: Int
 
     /// The folder with the objects.
@@ -48,7 +48,7 @@ struct MockBucket {
     var flags: [String] { ["--backup-s3-endpoint", endpoint, "--backup-s3-credentials-file", folder.path("keys")] }
 
     static func run(_ body: (MockBucket) async throws -> Void) async throws {
-        let bucket = MockBucket(folder: try TemporaryFolder("s3"), port: try FreePorts.next())
+        let bucket = MockBucket(folder: try TestDirectory("s3"), port: try FreePorts.next())
         let script = URL(fileURLWithPath: #filePath + "/../../../Mocks/s3.py").standardized.path
         let log = bucket.folder.path("log")
         let process = try ChildProcess(

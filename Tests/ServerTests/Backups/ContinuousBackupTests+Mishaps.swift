@@ -32,7 +32,7 @@ extension ServerTests.ContinuousBackupTests {
         arguments: 1...(Soak.isOn ? UInt64(8) : 1))
     func randomHistoryWithMishaps(seed: UInt64) async throws {
         let flags = ["--backup-changes-interval=100ms", "--backup-interval=1s", "--backup-keep=3"]
-        try await FaultyPlace.run(flags, count: 2) { place in
+        try await FaultyLocation.run(flags, count: 2) { place in
             var random = PRNG(seed: seed)
             var lives = [Life(), Life()]
             var kept: [Kept] = []
@@ -54,7 +54,7 @@ extension ServerTests.ContinuousBackupTests {
 
     /// Makes random changes, and notes the state as kept once the member says that its lag is 0.
     private func work(
-        on server: TestServer, _ life: inout Life, _ kept: inout [Kept], _ place: FaultyPlace, _ random: inout PRNG
+        on server: TestServer, _ life: inout Life, _ kept: inout [Kept], _ place: FaultyLocation, _ random: inout PRNG
     ) async throws {
         let state = try await server.asRoot { client in
             try await change(client, &random, count: 12, leases: &life.leases, &life.states)
@@ -72,7 +72,7 @@ extension ServerTests.ContinuousBackupTests {
         kept.append(Kept(history: history, folder: place.path, state: state))
     }
 
-    private func cause(_ mishap: Mishap, _ place: FaultyPlace, _ kept: inout [Kept]) async throws {
+    private func cause(_ mishap: Mishap, _ place: FaultyLocation, _ kept: inout [Kept]) async throws {
         let server = place.server
         let running = place.servers.filter(\.isRunning)
         switch mishap {

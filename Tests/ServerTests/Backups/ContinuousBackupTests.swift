@@ -92,7 +92,7 @@ extension ServerTests {
 
         @Test("random revisions of a random history have the live store's hash, across a restart", arguments: [1, 2])
         func randomHistory(seed: UInt64) async throws {
-            let folder = try TemporaryFolder("continuous")
+            let folder = try TestDirectory("continuous")
             defer { folder.remove() }
             var (random, leases, states) = (PRNG(seed: seed), [Int64](), [Int64: State]())
             try await withServer(.martlet, flags(folder.root) + ["--backup-interval=1s", "--backup-keep=999"]) {
@@ -159,7 +159,7 @@ extension ServerTests {
 
         @Test("a missing, cut or foreign piece is named with the last moment; a time ends with its second")
         func gaps() async throws {
-            let folder = try TemporaryFolder("gaps")
+            let folder = try TestDirectory("gaps")
             defer { folder.remove() }
             let place = folder.path("place")
             try await withServer(.martlet, flags(place)) { server in
@@ -198,7 +198,7 @@ extension ServerTests {
 
         @Test("changes that are sent only after a crash have a span for their time, and the sent ones keep theirs")
         func crash() async throws {
-            let folder = try TemporaryFolder("crash")
+            let folder = try TestDirectory("crash")
             defer { folder.remove() }
             let (mount, place) = (folder.path("mount"), folder.path("mount/place"))
             try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)
@@ -238,7 +238,7 @@ extension ServerTests {
 
         @Test("a missing first snapshot is named, and so is the chain of a predecessor that lost its disk")
         func lostBeginnings() async throws {
-            let folder = try TemporaryFolder("beginnings")
+            let folder = try TestDirectory("beginnings")
             defer { folder.remove() }
             let place = folder.path("place")
             try await withServer(.martlet, flags(place)) { server in
@@ -269,7 +269,7 @@ extension ServerTests {
 
         @Test("without its place a member goes on, shows the lag, and begins a new chain after an overflow")
         func outage() async throws {
-            let folder = try TemporaryFolder("outage")
+            let folder = try TestDirectory("outage")
             defer { folder.remove() }
             let (mount, place) = (folder.path("mount"), folder.path("mount/place"))
             try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)

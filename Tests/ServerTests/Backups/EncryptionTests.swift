@@ -16,7 +16,7 @@ extension ServerTests {
 
         @Test("age reads what we write, and we read what age writes", arguments: [0, 1, 65535, 65536, 65537, 131072])
         func bothDirections(size: Int) async throws {
-            let folder = try TemporaryFolder("age")
+            let folder = try TestDirectory("age")
             defer { folder.remove() }
             let (a, b) = (try await AgeKeyPair(folder.path("a")), try await AgeKeyPair(folder.path("b")))
             let content = try randomData(count: size)
@@ -71,7 +71,7 @@ extension ServerTests {
         }
 
         @Test func keyGivenAsIdentityIsRefusedAndNotQuoted() async throws {
-            let folder = try TemporaryFolder("age")
+            let folder = try TestDirectory("age")
             defer { folder.remove() }
             let content = Shell.read(try await AgeKeyPair(folder.path("key")).file)
             let secret = String(try #require(content.split(separator: "\n").last))
@@ -83,7 +83,7 @@ extension ServerTests {
         }
 
         @Test func wrongRecipientsAreRefusedAndNotQuoted() async throws {
-            let folder = try TemporaryFolder("age")
+            let folder = try TestDirectory("age")
             defer { folder.remove() }
             let keys = try await AgeKeyPair(folder.path("key"))
             let secret = String(try #require(Shell.read(keys.file).split(separator: "\n").last))

@@ -26,7 +26,7 @@ extension ServerTests {
         }
 
         @Test func staleLocationIsWarnedOfAndAFreshOneIsNot() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let (server, stale) = (place.server, place.folder.path("stale"))
                 try await server.start()
                 try await waitForBackup(of: try await put(server), in: place.path)
@@ -44,7 +44,7 @@ extension ServerTests {
         }
 
         @Test func latestBackupsOfAnotherClusterAreRefusedAndDescribed() async throws {
-            try await FaultyPlace.run(continuous, count: 2) { place in
+            try await FaultyLocation.run(continuous, count: 2) { place in
                 for (server, count) in zip(place.servers, [2, 5]) {
                     try place.set("clock", to: count * 100)
                     try await server.start()
@@ -67,7 +67,7 @@ extension ServerTests {
         }
 
         @Test func backupOfAnotherClusterIsWarnedOfWhereItIsNotRefused() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let foreign = place.folder.path("foreign")
                 for count in [5, 2] {
                     try await place.server.start()
@@ -89,7 +89,7 @@ extension ServerTests {
         }
 
         @Test func keysAreCountedOnlyInTheNewestState() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 try await place.server.start()
                 try await place.server.waitForNoLag()
                 for count in [1, 3] {
@@ -110,7 +110,7 @@ extension ServerTests {
 
         @Test(.needs("the right to mount") { try await SmallDisk.isPermitted() })
         func diskThatFillsLateIsNamedByEveryCommand() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 try await place.server.start()
                 try await place.server.waitForNoLag()
                 let revision = try await place.server.asRoot { client in
@@ -140,7 +140,7 @@ extension ServerTests {
 
         /// The library holds the first write to the new log.
         @Test func interruptedReplacementLeavesNoLog() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 try await place.server.start()
                 try await waitForBackup(of: try await put(place.server), in: place.path)
                 try await place.server.waitForNoLag()
@@ -185,7 +185,7 @@ extension ServerTests {
         }
 
         @Test func cutFileIsNoticedAndARestartKeepsTheLag() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let server = place.server
                 try await server.start()
                 try await server.waitForNoLag()
@@ -214,7 +214,7 @@ extension ServerTests {
 
         /// The snapshot fits into the scratch file, and the changes do not.
         @Test func fullDiskIsNotBlamedOnTheBackupAndAnInterruptionLeavesNoStore() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let server = place.server
                 try await server.start()
                 try await server.waitForNoLag()

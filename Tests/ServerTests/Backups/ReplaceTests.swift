@@ -153,7 +153,7 @@ extension ServerTests {
         }
 
         @Test func interruptedSwitchIsUndoneOnlyInTheLogThatTheCommandNames() throws {
-            let folder = try TemporaryFolder("replace")
+            let folder = try TestDirectory("replace")
             defer { folder.remove() }
             let data = folder.path("data")
             let log = URL(fileURLWithPath: folder.root).resolvingSymlinksInPath().path + "/log"

@@ -17,7 +17,7 @@ extension ServerTests {
         }
 
         private func check(_ deployment: Deployment, _ files: Certificates) async throws {
-            let folder = try TemporaryFolder("deployment")
+            let folder = try TestDirectory("deployment")
             let (client, peer) = (try FreePorts.next(), try FreePorts.next())
             let values = [
                 ("CLIENT", "\(client)"), ("PEER", "\(peer)"), ("METRICS", "\(try FreePorts.next())"),

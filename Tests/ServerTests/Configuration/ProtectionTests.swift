@@ -10,11 +10,11 @@ extension ServerTests {
     /// Tests the shipped settings and guides with the certificates of `scripts/certificates`.
     @Suite("protection") final class Protection {
         private static let root = URL(fileURLWithPath: #filePath).appending(path: "../../../..").standardized.path
-        private let folder: TemporaryFolder
+        private let folder: TestDirectory
         private let pki: String
 
         init() async throws {
-            folder = try TemporaryFolder("protection")
+            folder = try TestDirectory("protection")
             pki = folder.path("pki")
             let made = try await Shell.run([Self.root + "/scripts/certificates", pki, "127.0.0.1"])
             try #require(made.exitStatus == 0)
@@ -39,7 +39,7 @@ extension ServerTests {
         func guide() async throws {
             let (client, peer) = (try FreePorts.next(), try FreePorts.next())
             let server = try TestServer(
-                .martlet, folder: TemporaryFolder("guide"), clientPort: client, peerPort: peer, scheme: "https",
+                .martlet, folder: TestDirectory("guide"), clientPort: client, peerPort: peer, scheme: "https",
                 arguments: ["--data-dir", folder.path("data"), "--bcrypt-cost=4"],
                 environment: settings(client: client, peer: peer))
             try await server.start()
@@ -109,7 +109,7 @@ extension ServerTests {
                 "--peer-cert-file=\(pki)/peer.crt", "--peer-key-file=\(pki)/peer.key",
             ]
             let etcd = try TestServer(
-                .etcd, folder: TemporaryFolder("etcd"), clientPort: client, peerPort: peer, arguments: flags)
+                .etcd, folder: TestDirectory("etcd"), clientPort: client, peerPort: peer, arguments: flags)
             try etcd.launch()
             try await etcd.waitForLog("is starting a new election")
             await etcd.discard()

@@ -214,7 +214,7 @@ private struct Side {
     /// Ignores the error of a stream that the server has ended. The recorder notes that end.
     private func ignoringEnd(_ body: () async throws -> Void) async { try? await body() }
 
-    private static func answer(_ response: some AnswerMessage) -> Response {
+    private static func answer(_ response: some ResponseMessage) -> Response {
         var response = response
         let revision = response.header.revision
         response.header = .init()

@@ -88,13 +88,13 @@ extension ServerTests {
 
 /// Several kinds of authorities, most of which the server trusts, and certificates that they have signed.
 private struct ClientCertificateFiles: Sendable {
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     private static let authority = "basicConstraints=critical,CA:TRUE\n"
 
     func path(_ name: String) -> String { folder.path(name) }
 
     init() async throws {
-        folder = try TemporaryFolder("certificates")
+        folder = try TestDirectory("certificates")
         let bare = Self.authority + "subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\n"
         for (name, subject, extensions) in [
             ("ca", "ca", bare), ("stranger", "ca", bare), ("old", "renewed", bare), ("new", "renewed", bare),

@@ -34,7 +34,7 @@ extension ServerTests {
         @Test("A JSON Web Token of etcd is good for Martlet, and the other way round", arguments: 0..<4)
         func webTokens(kind: Int) async throws {
             let (method, arguments) = Self.keys[kind]
-            let folder = try TemporaryFolder("jwt")
+            let folder = try TestDirectory("jwt")
             defer { folder.remove() }
             let key = folder.path("key.pem")
             let made = try await Shell.run(["openssl", "genpkey", "-out", key] + arguments)

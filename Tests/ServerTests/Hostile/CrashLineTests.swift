@@ -27,7 +27,7 @@ extension ServerTests {
 
         @Test("the line goes to a log file, in its format")
         func file() async throws {
-            let folder = try TemporaryFolder("crash")
+            let folder = try TestDirectory("crash")
             defer { folder.remove() }
             let flags = ["--log-outputs", folder.path("log"), "--log-format", "console"]
             let server = try TestServer(.martlet, flags, wrapper: Self.withoutCore)

@@ -11,7 +11,7 @@ extension ServerTests {
             let path: String
             private let descriptor: Int32
 
-            init(in folder: TemporaryFolder) throws {
+            init(in folder: TestDirectory) throws {
                 path = folder.path("full")
                 guard mkfifo(path, 0o600) == 0 else { throw TestFailure("no pipe: \(errno)") }
                 descriptor = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC)

@@ -77,7 +77,7 @@ extension ServerTests {
             #expect(!page.contains("\netcd_server_proposals_failed_total 0\n"))
         }
 
-        private func fillDisk(_ server: TestServer, _ mount: TemporaryFolder) async throws {
+        private func fillDisk(_ server: TestServer, _ mount: TestDirectory) async throws {
             let client = try server.client()
             try await client.put("first", "x")
             var acknowledged = 0

@@ -3,7 +3,7 @@ import MartletTestSupport
 
 /// A small file system in memory, which is soon full.
 struct SmallDisk {
-    let folder: TemporaryFolder
+    let folder: TestDirectory
 
     /// Returns false if mounting is not allowed. It needs root, and some containers forbid it. `make test-servers` and CI run
     /// as root.
@@ -14,7 +14,7 @@ struct SmallDisk {
     }
 
     init(megabytes: Int) async throws {
-        folder = try TemporaryFolder("small")
+        folder = try TestDirectory("small")
         let mounted = try await Shell.run([
             "mount", "-t", "tmpfs", "-o", "size=\(megabytes)m", "martlet-test", folder.root,
         ])

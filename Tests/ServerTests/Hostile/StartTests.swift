@@ -9,7 +9,7 @@ extension ServerTests {
     /// Tests that a start with an error ends at once, gives the reason, and does no harm.
     @Suite("failing starts") struct FailingStarts {
         /// Starts a server on a data directory that may be in use or damaged. Returns its exit status and its log.
-        private func start(onDataOf folder: TemporaryFolder) async throws -> (status: Int32?, log: String) {
+        private func start(onDataOf folder: TestDirectory) async throws -> (status: Int32?, log: String) {
             let server = try TestServer(.martlet, dataFolder: folder.root)
             try server.launch()
             let status = await server.waitForEnd(within: .seconds(60))
@@ -72,7 +72,7 @@ extension ServerTests {
         /// by the failed start.
         @Test("a failed first start leaves no identity behind", arguments: ["certificate", "peer certificate", "port"])
         func identity(_ fault: String) async throws {
-            let folder = try TemporaryFolder("identity")
+            let folder = try TestDirectory("identity")
             let busy = try await TestServer.started()
             let faults = [
                 "certificate": ["--cert-file", "/nofile.crt", "--key-file", "/nofile.key"],
@@ -178,7 +178,7 @@ extension ServerTests {
 
         @Test("the data directory is created with its parents, and only its owner can open it")
         func directories() async throws {
-            let folder = try TemporaryFolder("parents")
+            let folder = try TestDirectory("parents")
             let server = try TestServer(.martlet, dataFolder: folder.path("a/b"))
             try await server.start(within: .seconds(60))
             await server.terminate()

@@ -6,13 +6,13 @@ import MartletTestSupport
 struct WornDisk {
     private static let blockCount = 32768
 
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
     var directory: String { folder.path("disk") }
 
     /// Runs `body` with a disk and a server, not yet started, whose data directory `data` is on it.
     static func withServer(_ body: (TestServer, WornDisk) async throws -> Void) async throws {
         guard await Rights.mayMount.value else { try Binaries.lack("needs root for a loop device") }
-        let disk = WornDisk(folder: try TemporaryFolder("worn"))
+        let disk = WornDisk(folder: try TestDirectory("worn"))
         let source = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../later-clock.c"
         Guardian.shared.watch(mount: disk.directory)
         try await disk.run(

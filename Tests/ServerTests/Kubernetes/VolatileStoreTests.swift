@@ -19,15 +19,15 @@ private struct StorePair {
     let client: EtcdClient
     let socket: String
 
-    var folder: TemporaryFolder { volatile.folder }
+    var folder: TestDirectory { volatile.folder }
 
     init(durableFlags: [String]) throws {
-        let folder = try TemporaryFolder("volatile")
+        let folder = try TestDirectory("volatile")
         let durableSocket = "unix://" + folder.path("durable.sock")
         let (clientPort, peerPort) = (try FreePorts.next(), try FreePorts.next())
         let url = "http://127.0.0.1:\(clientPort)"
         durable = try TestServer(
-            .martlet, folder: try TemporaryFolder("durable"), clientPort: clientPort, peerPort: peerPort,
+            .martlet, folder: try TestDirectory("durable"), clientPort: clientPort, peerPort: peerPort,
             arguments: ServerProcess.flags(name: "default", client: url, peer: "http://127.0.0.1:\(peerPort)") + [
                 "--data-dir", folder.path("disk"), "--listen-client-urls", "\(url),\(durableSocket)",
             ] + durableFlags)

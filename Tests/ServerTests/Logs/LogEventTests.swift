@@ -59,7 +59,7 @@ extension ServerTests {
 
         @Test("the reason of a fatal end is JSON on a terminal too, and reaches a log file")
         func fatalLine() async throws {
-            let folder = try TemporaryFolder("fatal")
+            let folder = try TestDirectory("fatal")
             defer { folder.remove() }
             let (file, log) = (folder.path("file"), folder.path("m.log"))
             try Data().write(to: URL(fileURLWithPath: file))
@@ -76,7 +76,7 @@ extension ServerTests {
 
         @Test("the server rotates a full log file")
         func rotation() async throws {
-            let folder = try TemporaryFolder("logs")
+            let folder = try TestDirectory("logs")
             defer { folder.remove() }
             let path = folder.path("m.log")
             try Data(repeating: 10, count: 1 << 20).write(to: URL(fileURLWithPath: path))

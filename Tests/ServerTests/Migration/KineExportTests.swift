@@ -72,7 +72,7 @@ extension ServerTests {
         func sources() async throws {
             try await withServer { server in
                 try await fill(server)
-                let folder: TemporaryFolder = server.folder
+                let folder: TestDirectory = server.folder
                 let running: String = folder.path("new/db ?#%/state.db")
                 let said: String = try await Tool.succeed([
                     "migrate", "to-kine", running, "--endpoints", server.endpoint,
@@ -154,7 +154,7 @@ extension ServerTests {
         @Test("a file that is in use or not kine's stays as it is, and a link is followed")
         func otherFiles() async throws {
             try await withServer { server in
-                let folder: TemporaryFolder = server.folder
+                let folder: TestDirectory = server.folder
                 let endpoint: [String] = ["--endpoints", server.endpoint]
                 try Data("text".utf8).write(to: URL(filePath: folder.path("text")))
                 try await expectRefusal([folder.path("text")] + endpoint, "not a SQLite file")

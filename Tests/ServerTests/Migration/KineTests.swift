@@ -44,7 +44,7 @@ extension ServerTests {
         }
 
         /// Makes a file in a folder of its own. A killed process leaves its writes in the write-ahead file.
-        private func make(_ script: String, in folder: TemporaryFolder, isKilled: Bool = true) async throws -> String {
+        private func make(_ script: String, in folder: TestDirectory, isKilled: Bool = true) async throws -> String {
             let directory = folder.path("db ?#%\(UUID().uuidString)")
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             let path = directory + "/state.db"
@@ -86,7 +86,7 @@ extension ServerTests {
             }
         }
 
-        private func expectRefusal(_ source: String, _ text: String, in folder: TemporaryFolder) async throws {
+        private func expectRefusal(_ source: String, _ text: String, in folder: TestDirectory) async throws {
             let result = try await Tool.run(["migrate", "from-kine", source, "--data-dir", folder.path("refused")])
             #expect(result.exitStatus == 1 && result.errors.contains(text), "\(result.errors)")
             #expect(!FileManager.default.fileExists(atPath: folder.path("refused")))
@@ -233,7 +233,7 @@ extension ServerTests {
 
         @Test("an empty or cut write-ahead file is no silent success, unless a checkpoint has emptied it")
         func cutLog() async throws {
-            let folder = try TemporaryFolder("kine")
+            let folder = try TestDirectory("kine")
             defer { folder.remove() }
             func errors(_ path: String) async throws -> String {
                 let result = try await Tool.run(["migrate", "from-kine", path, "--data-dir", folder.path("\(UUID())")])

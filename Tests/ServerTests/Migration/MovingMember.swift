@@ -11,7 +11,7 @@ final class MovingMember {
     static let flags = ["--backend-batch-interval=1h", "--snapshot-count=70", "--bcrypt-cost=4"]
     static let quickElection = ["--heartbeat-interval=10", "--election-timeout=100"]
 
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     /// The flags that name the member's directories.
     let directoryFlags: [String]
     /// The additional flags that a restore needs.
@@ -25,7 +25,7 @@ final class MovingMember {
 
     init(peerPorts: [Int]? = nil, place: Int = 0, hasSeparateLog: Bool = false) throws {
         let (folder, port, ports) = (
-            try TemporaryFolder("moving"), try FreePorts.next(), try peerPorts ?? [FreePorts.next()]
+            try TestDirectory("moving"), try FreePorts.next(), try peerPorts ?? [FreePorts.next()]
         )
         let (client, peer) = ("http://127.0.0.1:\(port)", "http://127.0.0.1:\(ports[place])")
         let cluster = ports.enumerated().map { "m\($0)=http://127.0.0.1:\($1)" }.joined(separator: ",")

@@ -8,7 +8,7 @@ private final class Node {
     static let manifests = URL(fileURLWithPath: #filePath + "/../../../../manifests").standardized.path
     private static let etcdImage = "registry.k8s.io/etcd:3.5.1-0"
 
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     private let pki: Certificates
     private let replacements: [(String, String)]
     private let martletImage: String
@@ -16,7 +16,7 @@ private final class Node {
     private(set) var pod: ChildProcess?
 
     init() async throws {
-        folder = try TemporaryFolder("node")
+        folder = try TestDirectory("node")
         pki = try await Certificates()
         for name in ["server", "peer"] { try await pki.issue(name, serial: name.count) }
         replacements =

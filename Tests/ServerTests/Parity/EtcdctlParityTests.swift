@@ -15,7 +15,7 @@ extension ServerTests {
 
         private func parity(_ script: EtcdctlScript) async throws {
             try await withBothServers { martlet, etcd in
-                let folder = try TemporaryFolder("parity")
+                let folder = try TestDirectory("parity")
                 defer { folder.remove() }
                 let expectedRun = try await ScriptRun(etcd, folder)
                 let actualRun = try await ScriptRun(martlet, folder)
@@ -34,7 +34,7 @@ extension ServerTests {
         @Test("martletctl shows users and roles as etcdctl does")
         func tool() async throws {
             try await withBothServers(["--bcrypt-cost=4"]) { martlet, etcd in
-                let folder = try TemporaryFolder("tool")
+                let folder = try TestDirectory("tool")
                 defer { folder.remove() }
                 let (expectedRun, actualRun) = (try await ScriptRun(etcd, folder), try await ScriptRun(martlet, folder))
                 for step in EtcdctlScript.users.steps {
@@ -117,7 +117,7 @@ extension ServerTests {
                 for line in ["put k 1", "put k1 2", "put k2 3", "put k 4", "del k1", "put k2 5", "del k --prefix"] {
                     try await etcdctl(line)
                 }
-                let folder = try TemporaryFolder("watch")
+                let folder = try TestDirectory("watch")
                 defer { folder.remove() }
                 let expected = try Self.watches.enumerated().map { try Watching(etcd, $1.0, folder, $0) }
                 let actual = try Self.watches.enumerated().map { try Watching(martlet, $1.0, folder, $0) }
@@ -179,7 +179,7 @@ private struct Watching {
     private let path: String
     private let child: ChildProcess
 
-    init(_ server: TestServer, _ line: String, _ folder: TemporaryFolder, _ number: Int) throws {
+    init(_ server: TestServer, _ line: String, _ folder: TestDirectory, _ number: Int) throws {
         self.line = line
         path = folder.path("\(server.kind.rawValue)-\(number)")
         child = try ChildProcess(
@@ -210,11 +210,11 @@ private struct Watching {
 struct ScriptRun {
     let server: TestServer
     let mask: OutputMask
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     let memberID: String
     let nobody: String
 
-    init(_ server: TestServer, _ folder: TemporaryFolder) async throws {
+    init(_ server: TestServer, _ folder: TestDirectory) async throws {
         self.server = server
         self.folder = folder
         nobody = "127.0.0.1:\(try FreePorts.next())"

@@ -8,7 +8,7 @@ struct OutputMask {
     /// Texts to replace, in this order: longer ones come first.
     var literals: [(String, String)]
 
-    init(server: TestServer, folder: TemporaryFolder) async throws {
+    init(server: TestServer, folder: TestDirectory) async throws {
         let client = try server.client()
         let status = try await client.status()
         await client.close()

@@ -23,7 +23,7 @@ extension ServerTests {
         }
 
         private func compare(_ script: EtcdctlScript, _ one: TestServer, _ other: TestServer) async throws {
-            let folder = try TemporaryFolder("tools")
+            let folder = try TestDirectory("tools")
             defer { folder.remove() }
             let (theirs, ours) = (try await ScriptRun(one, folder), try await ScriptRun(other, folder))
             let (real, link) = (try Binaries.referenceEtcdctl(), try Tool.link("etcdctl", in: folder))
@@ -36,7 +36,7 @@ extension ServerTests {
 
         @Test("etcdutl: the output, the error and the exit code are the same")
         func etcdutl() async throws {
-            let folder = try TemporaryFolder("tools")
+            let folder = try TestDirectory("tools")
             defer { folder.remove() }
             let (file, link) = (folder.path("snapshot"), try Tool.link("etcdutl", in: folder))
             try await withServer(.etcd) { etcd in
@@ -92,7 +92,7 @@ extension ServerTests {
 
 extension Tool {
     /// Makes a link to martletctl with another name, and returns its path.
-    static func link(_ name: String, in folder: TemporaryFolder) throws -> String {
+    static func link(_ name: String, in folder: TestDirectory) throws -> String {
         let path = folder.path(name)
         try FileManager.default.createSymbolicLink(atPath: path, withDestinationPath: Binaries.martlet() + "ctl")
         return path

@@ -18,7 +18,7 @@ extension ServerTests {
             let cluster = urls.enumerated().map { "m\($0.offset)=\($0.element)" }.joined(separator: ",")
             var servers: [TestServer] = []
             for (number, port) in ports.enumerated() {
-                let folder = try TemporaryFolder("address")
+                let folder = try TestDirectory("address")
                 let client = "http://localhost:\(port.client)"
                 servers.append(
                     try TestServer(
@@ -45,7 +45,7 @@ extension ServerTests {
         /// In the hosts file of Debian and Docker, getaddrinfo returns `::1` first.
         @Test("localhost may resolve to IPv6 first", .needsMounts)
         func hosts() async throws {
-            let folder = try TemporaryFolder("hosts")
+            let folder = try TestDirectory("hosts")
             try "127.0.0.1 localhost\n::1 localhost ip6-localhost\n"
                 .write(toFile: folder.path("hosts"), atomically: true, encoding: .utf8)
             let script = "mount --bind '\(folder.path("hosts"))' /etc/hosts && exec \"$0\" \"$@\""
@@ -62,7 +62,7 @@ extension ServerTests {
 
         @Test("members talk over unix sockets")
         func unixPeers() async throws {
-            let folder = try TemporaryFolder("unix")
+            let folder = try TestDirectory("unix")
             try await withMembers(peerURL: { number, _ in "unix://\(folder.path("p\(number)"))" })
             folder.remove()
         }
@@ -71,7 +71,7 @@ extension ServerTests {
         func bothSchemes() async throws {
             let files = try await Certificates()
             try await files.issue("server", serial: 1)
-            let (port, folder) = (try FreePorts.next(), try TemporaryFolder("both"))
+            let (port, folder) = (try FreePorts.next(), try TestDirectory("both"))
             let urls = "http://127.0.0.1:\(port),https://127.0.0.1:\(port),http://localhost:\(port)"
             let server = try TestServer(
                 .martlet, folder: folder, clientPort: port, peerPort: 0,
@@ -95,7 +95,7 @@ extension ServerTests {
             try await withServer { server in
                 // The member looks up and connects to other members when it finds that it cannot listen.
                 let (own, taken) = (try FreePorts.next(), server.clientPort)
-                let folder = try TemporaryFolder("in-use")
+                let folder = try TestDirectory("in-use")
                 let others = (1...4).map { "m\($0)=http://localhost:\(20_000 + $0)" }.joined(separator: ",")
                 let second = try TestServer(
                     .martlet, folder: folder, clientPort: own, peerPort: taken,

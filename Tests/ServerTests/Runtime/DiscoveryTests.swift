@@ -9,13 +9,13 @@ import Testing
 extension ServerTests {
     /// Discovery, and `martlet gateway`. The processes of a test end when it releases them.
     @Suite("discovery and proxy") final class DiscoveryTests {
-        private let folder: TemporaryFolder
+        private let folder: TestDirectory
         private var servers: [TestServer] = []
         private var nameServer: ChildProcess?
         /// The command prefix that makes a process use the test's name server; empty until that server is started.
         private var wrapper: [String] = []
 
-        init() throws { folder = try TemporaryFolder("discovery") }
+        init() throws { folder = try TestDirectory("discovery") }
 
         deinit {
             let folders = [folder] + servers.map(\.folder)
@@ -25,7 +25,7 @@ extension ServerTests {
 
         private func launch(_ arguments: [String], client: Int, scheme: String = "http") throws -> TestServer {
             let server = try TestServer(
-                .martlet, folder: TemporaryFolder("discovered"), clientPort: client, peerPort: 0, scheme: scheme,
+                .martlet, folder: TestDirectory("discovered"), clientPort: client, peerPort: 0, scheme: scheme,
                 arguments: arguments, wrapper: wrapper)
             servers.append(server)
             try server.launch()

@@ -10,7 +10,7 @@ import Testing
 @Suite struct LargeMachineTests {
     @Test("a member serves on a machine with 384 processors", .besideOthers, .needsMounts)
     func manyProcessors() async throws {
-        let folder = try TemporaryFolder("processors")
+        let folder = try TestDirectory("processors")
         defer { folder.remove() }
         try Data("0-383\n".utf8).write(to: URL(filePath: folder.path("online")))
         let script =
@@ -43,7 +43,7 @@ import Testing
 
     @Test("a file of the kernel is read to its end")
     func longFile() throws {
-        let folder = try TemporaryFolder("proc")
+        let folder = try TestDirectory("proc")
         defer { folder.remove() }
         let text = String(repeating: "cpu0 1 2 3 4 5 6 7\n", count: 5000) + "btime 1700000000\n"
         try Data(text.utf8).write(to: URL(filePath: folder.path("stat")))

@@ -31,7 +31,7 @@ extension ServerTests {
 
         @Test("a folder keeps the newest backups and other files; a failure is counted; a restart keeps the schedule")
         func folder() async throws {
-            let folder = try TemporaryFolder("backups")
+            let folder = try TestDirectory("backups")
             defer { folder.remove() }
             let place = folder.path("mount/backups")
             func names() throws -> [String] { try FileManager.default.contentsOfDirectory(atPath: place).sorted() }
@@ -61,7 +61,7 @@ extension ServerTests {
             "a bucket keeps the newest backups, and a wrong secret is reported",
             .needs("MinIO's server in MARTLET_MINIO") { Binaries.environment("MARTLET_MINIO") != nil })
         func bucket() async throws {
-            let folder = try TemporaryFolder("bucket")
+            let folder = try TestDirectory("bucket")
             defer { folder.remove() }
             let (address, secret) = ("127.0.0.1:\(try FreePorts.next())", "top/secret+1")
             let minio = try ChildProcess(

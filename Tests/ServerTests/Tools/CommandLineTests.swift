@@ -62,7 +62,7 @@ extension ServerTests {
             "every kind of command that cannot connect names the address and what to check",
             arguments: ["token create", "endpoint health", "endpoint status", "defrag", "du"])
         func connectionAdvice(command: String) async throws {
-            let folder = try TemporaryFolder("advice")
+            let folder = try TestDirectory("advice")
             defer { folder.remove() }
             let endpoint = "unix://" + folder.path("absent.sock")
             let words = command.split(separator: " ").map(String.init)

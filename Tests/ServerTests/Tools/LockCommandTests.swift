@@ -13,7 +13,7 @@ extension ServerTests {
         /// A shell that ignores SIGTERM, with a child that does too. It writes both process IDs when it is ready.
         private static let stubborn = #"trap "" TERM; sleep 600 & echo $$ $! > "$0"; wait"#
 
-        private func start(_ words: [String], _ server: TestServer, _ folder: TemporaryFolder) throws -> ChildProcess {
+        private func start(_ words: [String], _ server: TestServer, _ folder: TestDirectory) throws -> ChildProcess {
             try ChildProcess(
                 [Binaries.martlet() + "ctl", "--endpoints", server.endpoint, "--command-timeout=60s"] + words,
                 output: folder.path("output"), errors: folder.path("output"))
@@ -26,7 +26,7 @@ extension ServerTests {
 
         @Test("a command and its children do not outlive the lock", arguments: Loss.allCases)
         func loss(_ loss: Loss) async throws {
-            let folder = try TemporaryFolder("lock")
+            let folder = try TestDirectory("lock")
             defer { folder.remove() }
             try await withServer { server in
                 // Only the loss of the server needs the lease's time to pass. The others must be noticed long before.
@@ -57,7 +57,7 @@ extension ServerTests {
 
         @Test("a signal goes to the command, which holds the lock until it ends", arguments: [SIGTERM, SIGHUP])
         func signal(_ number: Int32) async throws {
-            let folder = try TemporaryFolder("lock")
+            let folder = try TestDirectory("lock")
             defer { folder.remove() }
             try await withServer { server in
                 let state = folder.path("state")
@@ -83,7 +83,7 @@ extension ServerTests {
             "a holder without a command ends when its key is deleted",
             arguments: [["lock", "l"], ["elect", "l", "me"]])
         func holder(_ words: [String]) async throws {
-            let folder = try TemporaryFolder("lock")
+            let folder = try TestDirectory("lock")
             defer { folder.remove() }
             try await withServer { server in
                 let holder = try start(words, server, folder)

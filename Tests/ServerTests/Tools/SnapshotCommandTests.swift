@@ -16,7 +16,7 @@ extension ServerTests {
                 for path in paths: archive.write(path)
             """
 
-        private func zipped(_ kind: String, _ paths: [String], _ folder: TemporaryFolder) async throws -> String {
+        private func zipped(_ kind: String, _ paths: [String], _ folder: TestDirectory) async throws -> String {
             let path = folder.path(kind + ".zip")
             let result = try await Shell.run(
                 ["sh", "-c", #"python3 -c "$@" | cat > "$0""#, path, Self.zip, kind] + paths)
@@ -25,7 +25,7 @@ extension ServerTests {
         }
 
         /// Saves a store with two keys and four older records in both formats.
-        private func save(in folder: TemporaryFolder) async throws -> (martlet: String, etcd: String) {
+        private func save(in folder: TestDirectory) async throws -> (martlet: String, etcd: String) {
             try await withServer { server in
                 let client = try server.client()
                 for key in ["a", "a", "b", "c", "c"] { _ = try await client.put(key, Data(count: 600_000)) }
@@ -46,7 +46,7 @@ extension ServerTests {
 
         @Test("a healthy endpoint sends the snapshot, also to standard output, and all formats count keys alike")
         func formats() async throws {
-            let folder = try TemporaryFolder("snapshots")
+            let folder = try TestDirectory("snapshots")
             defer { folder.remove() }
             let (martlet, etcd) = try await save(in: folder)
             try await Tool.succeed(["snapshot", "convert", martlet, folder.path("converted")])
@@ -61,7 +61,7 @@ extension ServerTests {
 
         @Test("a zipped snapshot is read; a wrong or damaged archive is refused with the reason")
         func archives() async throws {
-            let folder = try TemporaryFolder("snapshots")
+            let folder = try TestDirectory("snapshots")
             defer { folder.remove() }
             let (martlet, etcd) = try await save(in: folder)
             for (kind, path) in [("stored", martlet), ("zip64", etcd), ("deflated", etcd)] {

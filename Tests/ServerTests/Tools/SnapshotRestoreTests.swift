@@ -18,7 +18,7 @@ extension ServerTests {
 
         private static let compacted = "etcdserver: mvcc: required revision has been compacted"
 
-        private func save(into folder: TemporaryFolder) async throws -> Saved {
+        private func save(into folder: TestDirectory) async throws -> Saved {
             try await withServer { server in
                 let client = try server.client()
                 var grant = Etcdserverpb_LeaseGrantRequest()
@@ -67,7 +67,7 @@ extension ServerTests {
 
         @Test("a restored member continues at a higher revision, with the older history compacted")
         func single() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
             let mode = try FileManager.default.attributesOfItem(atPath: saved.path)[.posixPermissions] as? Int
@@ -94,7 +94,7 @@ extension ServerTests {
 
         @Test("three members that are restored from one file form a cluster")
         func three() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
             try await withPlanned(count: 3) { members in
@@ -122,7 +122,7 @@ extension ServerTests {
 
         @Test("without --bump-revision, the revision and the history stay the same")
         func unchanged() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
             try await withPlanned(count: 1) { members in
@@ -143,10 +143,10 @@ extension ServerTests {
 
         @Test("the ID of the new cluster depends on the snapshot, revision, token and members")
         func identities() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
-            let other = try TemporaryFolder("restore")
+            let other = try TestDirectory("restore")
             defer { other.remove() }
             let otherImage = try await save(into: other)
             var seen: Set<String> = []
@@ -168,7 +168,7 @@ extension ServerTests {
 
         @Test("an interrupted save keeps the old file and leaves no other")
         func interruptedSave() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let path = folder.path("snapshot")
             try Data("the last backup".utf8).write(to: URL(fileURLWithPath: path))
@@ -196,7 +196,7 @@ extension ServerTests {
         /// Starts a snapshot save and suspends the process after it has written a small part. Retries if the process
         /// was too fast.
         private func stoppedSave(
-            _ server: TestServer, _ folder: TemporaryFolder, _ path: String, bytesMax: Int
+            _ server: TestServer, _ folder: TestDirectory, _ path: String, bytesMax: Int
         ) async throws -> ChildProcess {
             func size() -> Int {
                 (try? FileManager.default.attributesOfItem(atPath: path + ".part")[.size] as? Int) ?? 0
@@ -220,7 +220,7 @@ extension ServerTests {
 
         @Test("damaged snapshots are refused, and leave nothing behind")
         func damage() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
             let whole = try Data(contentsOf: URL(fileURLWithPath: saved.path))
@@ -261,7 +261,7 @@ extension ServerTests {
 
         @Test("existing directories and contradicting flags are refused with etcdutl's texts")
         func refusals() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
             let directory = folder.path("data")
@@ -319,7 +319,7 @@ extension ServerTests {
 
         @Test("a snapshot of etcd can be saved and inspected; a damaged one is refused with the reason")
         func etcdSnapshot() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let path = folder.path("etcd")
             try await withServer(.etcd) { server in
@@ -351,7 +351,7 @@ extension ServerTests {
 
         @Test("under the name etcdctl, the tool saves a file in which etcdutl finds the same hash and revision")
         func asEtcdctl() async throws {
-            let folder = try TemporaryFolder("restore")
+            let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let (path, link) = (folder.path("snapshot"), folder.path("etcdctl"))
             try FileManager.default.createSymbolicLink(atPath: link, withDestinationPath: Binaries.martlet() + "ctl")

@@ -37,14 +37,14 @@ enum Tool {
 /// The names, ports and data directories of members that do not exist yet, for a restore.
 final class PlannedMembers: Sendable {
     let kind: TestServer.Kind
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     let servers: [TestServer]
     /// The value of `--initial-cluster`.
     let cluster: String
 
     init(_ kind: TestServer.Kind = .martlet, count: Int) throws {
         self.kind = kind
-        folder = try TemporaryFolder("planned")
+        folder = try TestDirectory("planned")
         let ports = try (0..<count).map { _ in (client: try FreePorts.next(), peer: try FreePorts.next()) }
         let cluster = ports.enumerated().map { "m\($0 + 1)=http://127.0.0.1:\($1.peer)" }.joined(separator: ",")
         self.cluster = cluster
@@ -52,7 +52,7 @@ final class PlannedMembers: Sendable {
             let client = "http://127.0.0.1:\(ports.client)"
             let peer = "http://127.0.0.1:\(ports.peer)"
             return try TestServer(
-                kind, folder: try TemporaryFolder("planned-member"), clientPort: ports.client, peerPort: ports.peer,
+                kind, folder: try TestDirectory("planned-member"), clientPort: ports.client, peerPort: ports.peer,
                 arguments: ServerProcess.flags(name: "m\(number + 1)", client: client, peer: peer, cluster: cluster) + [
                     "--data-dir", folder.path("m\(number + 1)"),
                 ])

@@ -101,7 +101,7 @@ extension ServerTests {
 
         @Test("encrypted backups serve after a compaction, whichever of their snapshots the deletion lies behind")
         func backups() async throws {
-            let folder = try TemporaryFolder("undelete")
+            let folder = try TestDirectory("undelete")
             let keys = try await AgeKeyPair(folder.path("key"))
             let place = folder.path("place")
             let flags = [

@@ -6,11 +6,11 @@ import Testing
 
 /// Tests the settings that name several data directories.
 @Suite final class DataDirectoryChoiceTests {
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
     private let (martlet, etcd, empty): (String, String, String)
 
     init() throws {
-        folder = try TemporaryFolder("choice")
+        folder = try TestDirectory("choice")
         (martlet, etcd, empty) = (folder.path("old.martlet"), folder.path("etcd"), folder.path("empty"))
         for (directory, file) in [(martlet + "/store", "data.mdb"), (etcd + "/member/wal", "0.wal")] {
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)

@@ -8,9 +8,9 @@ import Testing
 
 /// Tests the rotation of log files, and the journal.
 @Suite final class LogOutputTests {
-    private let folder: TemporaryFolder
+    private let folder: TestDirectory
 
-    init() throws { folder = try TemporaryFolder("logs") }
+    init() throws { folder = try TestDirectory("logs") }
     deinit { folder.remove() }
 
     private func names() throws -> [String] {

@@ -8,7 +8,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
-    @Suite("backups with a bad place, clock or setting") struct BadPlaceTests {
+    @Suite("backups with a bad place, clock or setting") struct BadLocationTests {
         private let continuous = ["--backup-changes-interval=100ms"]
 
         private func put(_ key: String, _ server: TestServer) async throws -> Int64 {
@@ -20,7 +20,7 @@ extension ServerTests {
         }
 
         @Test func emptyStartKeepsTheSnapshotsOfTheLostDataAndSaysSo() async throws {
-            try await FaultyPlace.run(["--backup-interval=1s", "--backup-keep=1"]) { place in
+            try await FaultyLocation.run(["--backup-interval=1s", "--backup-keep=1"]) { place in
                 let server = place.server
                 try await server.start()
                 let revision = try await put("/precious", server)
@@ -43,7 +43,7 @@ extension ServerTests {
         }
 
         @Test func restoredClusterPrunesItsAncestorAndOnlyProvenFilesOfEarlierReleases() async throws {
-            try await FaultyPlace.run(["--backup-interval=1s", "--backup-keep=1"]) { place in
+            try await FaultyLocation.run(["--backup-interval=1s", "--backup-keep=1"]) { place in
                 let server = place.server
                 try await server.start()
                 try await waitForBackup(of: try await put("/a", server), in: place.path)
@@ -68,7 +68,7 @@ extension ServerTests {
         }
 
         @Test func fullPlaceIsPrunedToItsSettingsAndNoFurther() async throws {
-            try await FaultyPlace.run(["--backup-interval=1s"]) { place in
+            try await FaultyLocation.run(["--backup-interval=1s"]) { place in
                 try place.set("room", to: 3)
                 try await place.server.start()
                 try await place.server.waitForDiagnosis("lower --backup-keep")
@@ -82,7 +82,7 @@ extension ServerTests {
         }
 
         @Test func memberStopsWhileItsFolderHangs() async throws {
-            try await FaultyPlace.run([]) { place in
+            try await FaultyLocation.run([]) { place in
                 try place.set("hangs")
                 try await place.server.start()
                 try await eventually("a write hangs") { fileNames(in: place.folder.root).contains("waiting") }
@@ -93,7 +93,7 @@ extension ServerTests {
         }
 
         @Test func timeIsRefusedWhereTheClockWasUnsetAndTheLogKeepsThoseChanges() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let server = place.server
                 try await server.start()
                 try await server.waitForNoLag()
@@ -117,7 +117,7 @@ extension ServerTests {
         }
 
         @Test func gapsAreNamedAndNoCopyOfTheStoreHasAName() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let server = place.server
                 try await server.start()
                 try await server.waitForNoLag()
@@ -173,7 +173,7 @@ extension ServerTests {
         }
 
         @Test func changeOfRecipientsBeginsASnapshot() async throws {
-            try await FaultyPlace.run(continuous) { place in
+            try await FaultyLocation.run(continuous) { place in
                 let server = place.server
                 let keys = [try await AgeKeyPair(place.folder.path("a")), try await AgeKeyPair(place.folder.path("b"))]
                 for (pair, count) in [(keys[0], 1), (keys[0], 1), (keys[1], 2)] {
@@ -230,7 +230,7 @@ extension ServerTests {
         }
 
         @Test func timerMakesRoomInAFullFolder() async throws {
-            try await FaultyPlace.run([]) { place in
+            try await FaultyLocation.run([]) { place in
                 try FileManager.default.createDirectory(atPath: place.path, withIntermediateDirectories: false)
                 try place.set("room", to: 3)
                 try await withServer { server in
@@ -251,7 +251,7 @@ extension ServerTests {
         }
 
         @Test func timerPrunesOnlyItsOwnHistory() async throws {
-            let folder = try TemporaryFolder("timer")
+            let folder = try TestDirectory("timer")
             defer { folder.remove() }
             func save(_ server: TestServer) async throws {
                 try await Tool.succeed(["--endpoints", server.endpoint, "backup", "save", folder.root, "--keep=2"])

@@ -5,7 +5,7 @@ import Testing
 @testable import MartletDataTransfer
 
 /// Files in an unexpected place are named, not ignored.
-@Suite struct UnexpectedPlaceTests {
+@Suite struct UnexpectedLocationTests {
     @Test(
         "a log that --wal-dir passes over stops the start, until its files are moved", arguments: ["member/wal", "wal"])
     func unusedLog(_ place: String) throws {

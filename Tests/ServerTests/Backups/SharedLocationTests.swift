@@ -9,7 +9,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
-    @Suite("backups that another writer must not prune") struct SharedPlaceTests {
+    @Suite("backups that another writer must not prune") struct SharedLocationTests {
         private let schedule = ["--backup-interval=1s", "--backup-keep=1"]
 
         @discardableResult
@@ -28,7 +28,7 @@ extension ServerTests {
 
         @Test(arguments: [[], ["--backup-changes-interval=100ms"]])
         func startFromAnOldImageKeepsTheLostChangesAndSaysSo(flags: [String]) async throws {
-            try await FaultyPlace.run(schedule + flags) { place in
+            try await FaultyLocation.run(schedule + flags) { place in
                 let (server, files) = (place.server, FileManager.default)
                 let (data, image, timer) = (
                     server.folder.path("data"), place.folder.path("image"), place.folder.path("timer")
@@ -70,7 +70,7 @@ extension ServerTests {
         }
 
         @Test func leaderLeavesAChainThatACloneWritesTo() async throws {
-            try await FaultyPlace.run(["--backup-changes-interval=100ms"]) { place in
+            try await FaultyLocation.run(["--backup-changes-interval=100ms"]) { place in
                 try await place.server.start()
                 try await waitForBackup(of: try await put(place.server), in: place.path)
                 let chain = backupChains(in: place.path)[0]
@@ -89,7 +89,7 @@ extension ServerTests {
         /// The test writes for the original of the clone, so that a busy machine cannot make that look silent.
         @Test(arguments: Ending.allCases)
         func ancestorIsPrunedOnlyIfTheOperatorHasEndedIt(ending: Ending) async throws {
-            try await FaultyPlace.run(["--backup-keep=1"]) { place in
+            try await FaultyLocation.run(["--backup-keep=1"]) { place in
                 let (server, timer) = (place.server, place.folder.path("timer"))
                 try FileManager.default.createDirectory(atPath: timer, withIntermediateDirectories: false)
                 let stays = ending == .rehearsal || ending == .clone
@@ -138,7 +138,7 @@ extension ServerTests {
 
         @Test(arguments: [true, false])
         func timerSavesNothingUnderTheAlarmCorrupt(isForAllMembers: Bool) async throws {
-            let folder = try TemporaryFolder("timer")
+            let folder = try TestDirectory("timer")
             defer { folder.remove() }
             try await withServer { server in
                 try await put(server)
@@ -158,7 +158,7 @@ extension ServerTests {
         }
 
         @Test func timerWaitsForAnotherRunOnItsFolder() async throws {
-            let (folder, logs) = (try TemporaryFolder("timer"), try TemporaryFolder("logs"))
+            let (folder, logs) = (try TestDirectory("timer"), try TestDirectory("logs"))
             defer { for one in [folder, logs] { one.remove() } }
             try await withServer { server in
                 var lock: AdvisoryLock? = try AdvisoryLock(folder.root)

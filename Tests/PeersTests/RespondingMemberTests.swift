@@ -4,7 +4,7 @@ import MartletTransportSecurity
 import Testing
 
 /// The host commands ask whether a member listens at its peer URL.
-@Suite(.timeLimit(.minutes(5))) struct AnsweringMemberTests {
+@Suite(.timeLimit(.minutes(5))) struct RespondingMemberTests {
     /// etcd 3.5.1 speaks only TLS 1.2, in which a caller without a certificate completes no handshake.
     @Test("only a certificate of another CA proves that a listener is no member", arguments: TLSVersion.allCases)
     func listeners(version: TLSVersion) async throws {

@@ -1,7 +1,7 @@
 import Foundation
 
 /// A folder of its own for one test. It stays until `remove`, so that the files of a failed test can be read.
-package struct TemporaryFolder: Sendable {
+package struct TestDirectory: Sendable {
     package let root: String
 
     package init(_ name: String) throws {

@@ -4,17 +4,17 @@ import MartletServerProcesses
 import MartletTestSupport
 
 /// A folder for backups, and servers whose clock and whose writes there a test can spoil. See `Tests/bad-place.c`.
-struct FaultyPlace {
+struct FaultyLocation {
     private static let library = Task<String, any Error> {
         // The folder is not removed, because processes that outlive this program may still load the library.
-        let library = try TemporaryFolder("bad-place").path("faults.so")
+        let library = try TestDirectory("bad-place").path("faults.so")
         let source = URL(fileURLWithPath: #filePath + "/../../../bad-place.c").standardized.path
         let result = try await Shell.run(["clang", "-shared", "-fPIC", "-o", library, source, "-ldl"])
         guard result.exitStatus == 0 else { throw TestFailure(result.errors) }
         return library
     }
 
-    let folder: TemporaryFolder
+    let folder: TestDirectory
     let servers: [TestServer]
     /// The variables that give a program the faults.
     let environment: [String: String]
@@ -23,13 +23,13 @@ struct FaultyPlace {
     var server: TestServer { servers[0] }
 
     /// Runs `body` with servers that are not started yet. Each is a cluster of its own.
-    static func run(_ flags: [String], count: Int = 1, _ body: (FaultyPlace) async throws -> Void) async throws {
-        let folder = try TemporaryFolder("faulty")
+    static func run(_ flags: [String], count: Int = 1, _ body: (FaultyLocation) async throws -> Void) async throws {
+        let folder = try TestDirectory("faulty")
         let environment = ["LD_PRELOAD": try await library.value, "MARTLET_TEST_FAULTS": folder.root]
         let servers = try (0..<count).map { _ in
             try TestServer(.martlet, ["--backup-to", folder.path("place")] + flags, environment: environment)
         }
-        do { try await body(FaultyPlace(folder: folder, servers: servers, environment: environment)) } catch {
+        do { try await body(FaultyLocation(folder: folder, servers: servers, environment: environment)) } catch {
             for server in servers { await server.killHard() }
             throw TestFailure("\(error)\n\(fileNames(in: folder.path("place")))\n\(servers[0].logTail)")
         }
