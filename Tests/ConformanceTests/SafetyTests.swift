@@ -120,5 +120,21 @@ extension ConformanceTests {
                 #expect(report.stopReason?.contains("quota") == true)
             }
         }
+
+        @Test("foreign keys count even if only a later endpoint has them")
+        func differentStores() async throws {
+            try await ConformanceTests.withMartlet { empty, _ in
+                try await ConformanceTests.withMartlet { used, options in
+                    options.isExclusive = true
+                    options.target = Target(endpoints: empty.target.endpoints + used.target.endpoints)
+                    let item = Case("kv", "a", doc: "", needs: [.private]) { _ in }
+                    #expect(try await Runner([item], options: options).run().count("pass") == 1)
+
+                    try await write("[{put: {mine: a}}]", to: used)
+                    let outcome = try await Runner([item], options: options).run().results[0].outcome
+                    #expect(outcome.word == "skip" && outcome.message.contains("such as 'mine'"))
+                }
+            }
+        }
     }
 }

@@ -29,9 +29,13 @@ enum StoreChecks {
     /// The reason why the store cannot count as private; nil if it has no foreign key.
     static func foreignKeys(in target: Target) async -> String? {
         do {
-            for range in ranges {
-                guard let key = try await firstForeignKey(from: range.key, to: range.end, target) else { continue }
-                return "the store has keys that the suite has not written, such as \(Value.readable(Array(key)))"
+            // By mistake, the endpoints may belong to different stores.
+            for endpoint in target.endpoints.indices {
+                for range in ranges {
+                    let key = try await firstForeignKey(from: range.key, to: range.end, target, endpoint: endpoint)
+                    guard let key else { continue }
+                    return "the store has keys that the suite has not written, such as \(Value.readable(Array(key)))"
+                }
             }
             return nil
         } catch {
@@ -70,7 +74,9 @@ enum StoreChecks {
         return nil
     }
 
-    private static func firstForeignKey(from start: [UInt8], to end: [UInt8], _ target: Target) async throws -> Data? {
+    private static func firstForeignKey(
+        from start: [UInt8], to end: [UInt8], _ target: Target, endpoint: Int
+    ) async throws -> Data? {
         var request = Etcdserverpb_RangeRequest()
         request.key = Data(start)
         request.rangeEnd = Data(end)
@@ -78,7 +84,7 @@ enum StoreChecks {
 
         // Only an empty page is the end, because a broken store may get `more` and `count` wrong.
         while true {
-            let page: Etcdserverpb_RangeResponse = try await target.call(Method(.range), request)
+            let page: Etcdserverpb_RangeResponse = try await target.call(Method(.range), request, endpoint: endpoint)
             let keys = page.kvs.map(\.key)
             if let foreign = keys.first(where: isForeign) { return foreign }
 
