@@ -136,5 +136,20 @@ extension ConformanceTests {
                 }
             }
         }
+
+        @Test("the quota counts at every endpoint, and with --exclusive if there are foreign keys")
+        func nearlyFullLaterEndpoint() async throws {
+            try await ConformanceTests.withMartlet { large, _ in
+                try await ConformanceTests.withMartlet(flags: ["--quota-backend-bytes=16777216"]) { small, options in
+                    try await write("[{put: {mine: a}}]", to: small)
+                    options.isExclusive = true
+                    options.target = Target(endpoints: large.target.endpoints + small.target.endpoints)
+
+                    let report = try await Runner([ConformanceTests.makeCase("[]")], options: options).run()
+                    #expect(report.results.isEmpty)
+                    #expect(report.stopReason?.contains("quota") == true)
+                }
+            }
+        }
     }
 }

@@ -61,6 +61,10 @@ package final class Runner {
 
         for (number, item) in ordered.enumerated() {
             progress(report, ordered.count, item)
+
+            // The quota of a store with foreign keys must be checked before the first case too.
+            if number == 0 { await servers.checkForForeignKeys() }
+            if Task.isCancelled { break }
             if let reason = await reasonToStop() {
                 report.stop(because: reason, of: ordered.count)
                 return report

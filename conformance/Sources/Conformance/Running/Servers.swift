@@ -25,6 +25,12 @@ final class Servers {
     /// True while the endpoints are exclusive, and no foreign key has been found there.
     var areEndpointsPrivate: Bool { options.isExclusive && foreignKeys == nil }
 
+    /// Updates `areEndpointsPrivate`.
+    func checkForForeignKeys() async {
+        guard areEndpointsPrivate, let target = options.target else { return }
+        foreignKeys = await StoreChecks.foreignKeys(in: target)
+    }
+
     /// The store under test: the endpoints, or else a server that the suite starts.
     func main() async throws -> Store {
         if let target = options.target { return Store(target: target, access: .shared) }
@@ -83,7 +89,7 @@ final class Servers {
     private func exclusiveEndpoints() async throws -> Store? {
         guard areEndpointsPrivate, let target = options.target else { return nil }
 
-        foreignKeys = await StoreChecks.foreignKeys(in: target)
+        await checkForForeignKeys()
         try Task.checkCancellation()
         return foreignKeys == nil ? Store(target: target, access: .exclusive) : nil
     }

@@ -46,9 +46,13 @@ enum StoreChecks {
     /// Returns whether the next case could fill the store, which would stop all its clients' writes. Servers report
     /// their quota since version 3.6.
     static func isNearlyFull(_ target: Target) async -> Bool {
-        let status: Etcdserverpb_StatusResponse? = try? await target.call(Method(.status), Etcdserverpb_StatusRequest())
-        guard let status, status.dbSizeQuota > 0 else { return false }
-        return status.dbSize > status.dbSizeQuota - freeBytesMin
+        for endpoint in target.endpoints.indices {
+            let status: Etcdserverpb_StatusResponse? = try? await target.call(
+                Method(.status), Etcdserverpb_StatusRequest(), endpoint: endpoint)
+            guard let status, status.dbSizeQuota > 0 else { continue }
+            if status.dbSize > status.dbSizeQuota - freeBytesMin { return true }
+        }
+        return false
     }
 
     /// Waits until each endpoint responds to a read, even if with an error. Returns the problem if one does not.
