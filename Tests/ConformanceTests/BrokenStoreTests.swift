@@ -126,5 +126,18 @@ extension ConformanceTests {
             #expect(report.results.map(\.id) == ["kv/mine-1"])
             #expect(report.text(.junit).contains("<error message=\"The run stopped after 1 of 2 cases"))
         }
+
+        @Test("--fail-fast does not let an optional failure hide a required one")
+        func failFast() async throws {
+            try await ConformanceTests.withMartlet { _, options in
+                options.stopsAtFirstFailure = true
+                let first = Case("kv", "optional", doc: "", isRequired: false) { _ in throw CaseFailure("wrong") }
+                let second = Case("kv", "required", doc: "") { _ in throw CaseFailure("wrong") }
+                let report = try await Runner([first, second, write], options: options).run()
+
+                #expect(report.results.map(\.id) == ["kv/optional", "kv/required"])
+                #expect(report.hasRequiredFailure)
+            }
+        }
     }
 }

@@ -36,7 +36,7 @@ struct RunCommand: AsyncParsableCommand {
     var server: String?
     @Option(help: ArgumentHelp("Waits at least this long for each response or event.", valueName: "seconds"))
     var timeout = 60
-    @Flag(help: "Stop at the first failure.")
+    @Flag(help: "Stop at the first failure of a required case.")
     var failFast = false
     @Flag(help: "No progress display.")
     var quiet = false

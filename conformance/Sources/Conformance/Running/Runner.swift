@@ -73,7 +73,7 @@ package final class Runner {
             let result = await run(item, number: number, report)
             if Task.isCancelled { break }
             report.results.append(result)
-            if result.outcome.isFailure, options.stopsAtFirstFailure { break }
+            if result.outcome.isFailure, result.isRequired, options.stopsAtFirstFailure { break }
         }
         if let last = ordered.last { progress(report, ordered.count, last) }
         return report
