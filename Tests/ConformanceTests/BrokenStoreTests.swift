@@ -139,5 +139,40 @@ extension ConformanceTests {
                 #expect(report.hasRequiredFailure)
             }
         }
+
+        @Test("a repeated SIGTERM does not cut the clean-up short")
+        func repeatedSignal() async throws {
+            let directory = try TemporaryFolder("repeated")
+            defer { directory.remove() }
+            let cases = "{area: kv, doc: a, cases: [{name: mine-1, steps: [{put: {a: a}}, {sleep: 99999}]}]}"
+            try cases.write(toFile: directory.path("cases.yaml"), atomically: true, encoding: .utf8)
+
+            try await ConformanceTests.withMartlet { server, _ in
+                let log = directory.path("log")
+                let suite = try ChildProcess(
+                    [
+                        Binaries.martlet() + "-conformance", "--endpoints", "http://127.0.0.1:\(server.clientPort)",
+                        "--cases", directory.root, "--case", "mine-", "--quiet",
+                    ], environment: [:], output: log, errors: log)
+                try await eventually("the case writes its key") { try await hasKeys(server) }
+
+                // The frozen server delays the clean-up until the second signal has been sent.
+                server.signal(SIGSTOP)
+                suite.signal(SIGTERM)
+                try await eventually("the report is written") { Shell.read(log).contains("it was interrupted") }
+                suite.signal(SIGTERM)
+                server.signal(SIGCONT)
+
+                #expect(await suite.wait(atMost: .seconds(60)) == 128 + SIGTERM)
+                #expect(try await hasKeys(server) == false)
+            }
+        }
+
+        private func hasKeys(_ server: PrivateServer) async throws -> Bool {
+            let method = try Method.named("KV/Range")
+            let request = try method.encode(Value(json: #"{"key": "AA==", "range_end": "AA=="}"#.utf8))
+            let response = try await server.target.unary(method, request)
+            return try method.decode(response)["kvs"] != nil
+        }
     }
 }

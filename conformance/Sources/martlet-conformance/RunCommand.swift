@@ -158,8 +158,8 @@ struct RunCommand: AsyncParsableCommand {
 private struct Interruption: Error {
     let signal: Int32
 
-    /// Handles signals. After the first one the run cleans up after its current case. A second one, or a clean-up that
-    /// takes too long, ends the program at once. Private servers are ended in both cases.
+    /// Handles signals. After the first one the run cleans up after its current case. A further Ctrl-C, or a clean-up
+    /// that takes too long, ends the program at once. Private servers are ended in both cases.
     struct Watch {
         private static let secondsMax = 15
         private let first = Received()
@@ -183,7 +183,12 @@ private struct Interruption: Error {
                         defer { known = known ?? number }
                         return known == nil
                     }
-                    guard isFirst else { return kill(number) }
+                    guard isFirst else {
+                        // timeout(1) sends SIGTERM twice: to its child, and to its process group.
+                        if number == SIGINT { kill(number) }
+                        return
+                    }
+
                     cancel()
                     DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(Self.secondsMax)) { kill(number) }
                 }
