@@ -142,7 +142,7 @@ extension ConformanceTests {
 
         @Test("a repeated SIGTERM does not cut the clean-up short")
         func repeatedSignal() async throws {
-            let directory = try TemporaryFolder("repeated")
+            let directory = try TestDirectory("repeated")
             defer { directory.remove() }
             let cases = "{area: kv, doc: a, cases: [{name: mine-1, steps: [{put: {a: a}}, {sleep: 99999}]}]}"
             try cases.write(toFile: directory.path("cases.yaml"), atomically: true, encoding: .utf8)
