@@ -197,7 +197,7 @@ STARTED := $(if $(filter $(NETWORK) $(SUITES) $(SERVERS) $(FIRST_STEPS),$(CHOSEN
     $(if $(filter SimulatorTests,$(CHOSEN)),martlet-simulate)
 .PHONY: quick quick-build
 quick: quick-build
-	@MARTLET_TEST_BUILD=$(QUICK) MARTLET_BIN=$(QUICK) $(TOOLS) ./scripts/test quick --filter '$(or $(ONLY),.)'
+	@MARTLET_TEST_BUILD=$(QUICK) MARTLET_BIN=$(QUICK) $(TOOLS) ./scripts/test quick $(if $(ONLY),--filter '$(ONLY)')
 
 quick-build: libraries
 	$(if $(T),,$(error name a test target, as in make quick T=MVCCTests))

@@ -338,6 +338,10 @@ let package = Package(
             ],
             in: "conformance/Sources"),
 
+        // Only plain `swift test` builds these two.
+        .target(name: "CMartletSerialRun", path: "Tests/CSerialRun"),
+        tests("SerialRun", ["CMartletSerialRun"]),
+
         tests("PrimitivesTests", ["MartletPrimitives"]),
         tests("WireTests", ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
         tests(
@@ -544,4 +548,5 @@ if let names = Context.environment["MARTLET_PROGRAMS"]?.split(separator: ","), !
 // `MARTLET_TESTS=MVCCTests,WatchTests` leaves out the other test targets, so that only what these need is built.
 if let names = Context.environment["MARTLET_TESTS"]?.split(separator: ","), !names.isEmpty {
     package.targets.removeAll { $0.isTest && !names.contains($0.name[...]) }
+    package.targets.append(.testTarget(name: "ChosenTests", path: "Tests/EntryPoint/ChosenTests"))
 }

@@ -31,6 +31,13 @@ import Testing
             #expect(hasPrefix || products.contains(target.name), "\(target.name)")
         }
     }
+
+    @Test("plain `swift test` finds no entry point of ours, with which it would run no test and succeed")
+    func entryPoint() throws {
+        let entryPoints = try SourceFile.all(in: "Tests").map(\.path).filter { $0.hasSuffix("/XCTMain.swift") }
+        #expect(entryPoints == ["Tests/EntryPoint/XCTMain.swift"])
+        #expect(try !Self.manifest.get().targets.contains { $0.directory.hasPrefix("Tests/EntryPoint/") })
+    }
 }
 
 /// The parts of the output of `swift package dump-package` that the tests need.
