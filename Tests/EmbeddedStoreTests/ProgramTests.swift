@@ -77,7 +77,7 @@ import Testing
     @Test("martletctl, which imports RemoteStore, links no server")
     func noServer() throws {
         func hasServer(_ path: String) throws -> Bool {
-            try Data(contentsOf: URL(fileURLWithPath: path)).range(of: Data("RunningMember".utf8)) != nil
+            try Data(contentsOf: URL(fileURLWithPath: path)).range(of: Data("MartletServer".utf8)) != nil
         }
         #expect(try hasServer(Binaries.martlet()))
         #expect(try !hasServer(Binaries.martlet() + "ctl"))
