@@ -17,9 +17,10 @@ HAS_SERVER_FILES = f"""
     grep -rq 'service-cidr.*10.96' /etc/rancher; grep -q Policy /srv/audit.yaml
     grep -q mirror.example.com /etc/rancher/k3s/registries.yaml; test -e {SERVER}/manifests/own.yaml.skip
 """
+# A new machine is a single server with a volatile store. It keeps the choice of timers for when it grows.
 HAS_PATIENT_TIMERS = f"""
     grep -q ELECTION_TIMERS=patient /etc/martlet/host.conf
-    grep -q renew-deadline=40s {K3S_SETTINGS}/martlet-elections.yaml
+    test -e {K3S_SETTINGS}/martlet-volatile.yaml || grep -q renew-deadline=40s {K3S_SETTINGS}/martlet-elections.yaml
 """
 JOIN_BACKUP_GROUP = "groupadd --gid 52379 martlet-backups; usermod --append --groups martlet-backups martlet"
 TAKE_OVER_DATA = "find /var/lib -maxdepth 1 -name 'martlet*' ! -uid 0 -exec chown -R martlet: {} +"
