@@ -288,7 +288,8 @@ screenshots: build
 	MARTLET_PLOT_SAMPLES=24 ./scripts/test-console -k test_troubled_cluster
 	cp .build/screenshots/*.png docs/images/
 
-test-programs: shipped
+test-programs: libraries $(LINK)/replacements.o
+	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
 	$(call tests,dev,$(NETWORK) $(SUITES) $(SERVERS))
 
 lint: format
