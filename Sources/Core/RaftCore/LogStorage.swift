@@ -10,9 +10,10 @@ package enum LogStorageError: Error, Sendable, Hashable {
     case temporarilyUnavailable
 }
 
-/// Durable log entries that `Raft` no longer keeps in memory, read back to serve members that lag, and the snapshot for
-/// those that lag further. Called synchronously on the thread that owns the `Raft`; must not block on a disk for long
-/// (answer `.temporarilyUnavailable` instead, fetch, and call `Raft.retryReplication(to:)`).
+/// Provides the durable entries that `Raft` no longer keeps in memory, for members that lag, and a snapshot for members
+/// that lag further. It is called synchronously on the thread that owns the `Raft`, so it must not wait long for a
+/// disk. Instead it throws `.temporarilyUnavailable`, and the owner fetches the entries and calls
+/// `Raft.retryReplication()`.
 package protocol LogStorage {
     /// The term of the entry at `index`, which is at or before the last index evicted from memory.
     func term(at index: LogIndex) throws(LogStorageError) -> Term

@@ -6,6 +6,7 @@ extension Raft {
     /// last choice. `.none` without another voter, and on a member that does not lead.
     package func transferCandidate(where isEligible: (MemberID, Progress) -> Bool = { _, _ in true }) -> MemberID {
         guard role == .leader else { return .none }
+
         // A member that has just stopped still counts as active, but is no longer replicated to.
         func rank(_ member: MemberID, _ progress: Progress) -> (Int, Int, Int, LogIndex) {
             (
@@ -13,6 +14,7 @@ extension Raft {
                 progress.state == .replicate ? 1 : 0, progress.match
             )
         }
+
         let voters = progress.filter { member, progress in
             member != id && tracker.configuration.voters.incoming.contains(member)
                 && progress.counts(commit: log.commit)
@@ -27,6 +29,7 @@ extension Raft {
     package mutating func abdicate() {
         let candidate = transferCandidate()
         guard candidate != .none, !isAbdicating else { return }
+
         if transferTarget == .none { transferLeadership(to: candidate) }
         isAbdicating = true
     }

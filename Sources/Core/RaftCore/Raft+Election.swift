@@ -10,7 +10,7 @@ extension Raft {
         case transfer
     }
 
-    /// True if this member may become leader: it is a voter, and does not recover.
+    /// True if this member may become leader: it is a voter, and is not recovering from a lost log.
     var isPromotable: Bool {
         guard let own = tracker.progress[id] else { return false }
         return !own.isLearner && !isRecovering
@@ -35,6 +35,7 @@ extension Raft {
     package mutating func leaderIsGone(_ member: MemberID) {
         guard role == .follower, leader == member else { return }
         forgetLeader()
+
         let left = 1 + random.next(in: 0..<max(1, configuration.electionTicks / 3))
         electionElapsedTicks = max(electionElapsedTicks, randomizedElectionTicks - left)
     }
@@ -70,6 +71,8 @@ extension Raft {
             votePatienceTicks = 0
             return false
         }
+
+        // The patience grows while this member's vote is being synced, and is used up afterwards.
         votePatienceTicks = min(votePatienceTicks + (isVoteUnwritten ? 2 : -1), 10 * configuration.electionTicks)
         return true
     }
@@ -92,6 +95,7 @@ extension Raft {
             becomeCandidate()
             (request, requestTerm) = (.vote, term)
         }
+
         let context: Bytes = kind == .transfer ? Message.transferContext : vouches ? Message.vouchContext : Bytes()
         let commit: LogIndex = vouches && wasInStep ? log.commit : .zero
         for member in tracker.configuration.voters.members where member != id {
@@ -99,6 +103,7 @@ extension Raft {
             message.candidateLastEntry = log.last
             send(message)
         }
+
         // A candidate's pre-vote for itself counts at once. Its vote counts when it is durable (`countOwnVote`).
         if kind == .preElection {
             tracker.recordVote(id, granted: true)
@@ -109,6 +114,7 @@ extension Raft {
     /// Counts this candidate's vote for itself once it is durable.
     mutating func countOwnVote() {
         guard role == .candidate, durableHardState.term == term, durableHardState.vote == id else { return }
+
         if !electors.contains(id) { electors.append(id) }
         tracker.recordVote(id, granted: true)
         concludeCampaign()
@@ -123,6 +129,7 @@ extension Raft {
                 return becomeLeader()
             }
         }
+
         let expected: MessageType? =
             switch role {
             case .preCandidate: .preVoteResponse
@@ -130,9 +137,11 @@ extension Raft {
             case .follower, .leader: nil
             }
         guard message.type == expected else { return }
+
         if learnCommit(fromRefusal: message) { return }
         // A granted pre-vote has the term of the request. Another term belongs to an earlier campaign.
         if role == .preCandidate, !message.reject, message.term != nextTerm { return }
+
         tracker.recordVote(message.from, granted: !message.reject && !lacksCommitted(message))
         concludeCampaign()
     }
@@ -157,7 +166,9 @@ extension Raft {
         guard message.reject, role != .leader, message.commit > log.commit,
             log.matches(message.voterCommittedEntry)
         else { return false }
+
         log.commit(through: message.commit)
+
         guard log.hasUnappliedChanges, role != .follower else { return false }
         becomeFollower(term: term, leader: .none)
         return true
@@ -177,6 +188,7 @@ extension Raft {
     mutating func handleVoteRequest(_ message: Message) {
         let last = message.candidateLastEntry
         if isRecovering && !provesNewestState(message) || last.precedes(candidateLastMin) { return }
+
         let isPreVote = message.type == .preVote
         let response: MessageType = isPreVote ? .preVoteResponse : .voteResponse
         let canVote =
@@ -186,10 +198,12 @@ extension Raft {
             if canVote { noteShorterLog() }
             return
         }
+
         if !isPreVote {
             electionElapsedTicks = 0
             vote = message.from
         }
+
         // The response to a pre-vote has the term of the request. The candidate would drop an older one.
         sendVote(response, to: message.from, term: message.term, reject: false)
     }
@@ -218,11 +232,13 @@ extension Raft {
             term = newTerm
             vote = .none
         }
+
         leader = .none
         heartbeatElapsedTicks = 0
         resetElectionTimer()
         votePatienceTicks = 0
         electors = []
+
         transferTarget = .none
         transferElapsedTicks = 0
         isAbdicating = false
@@ -230,6 +246,7 @@ extension Raft {
         uncommittedBytes = 0
         owesAppends = false
         abortedReads += reads.abort()
+
         tracker.resetVotes()
         tracker.resetProgress(lastIndex: log.lastIndex)
     }
@@ -240,7 +257,7 @@ extension Raft {
         leader = newLeader
     }
 
-    /// Changes nothing but the role: neither term nor vote.
+    /// Begins a round of pre-votes. The term and the vote stay as they are.
     private mutating func becomePreCandidate() {
         invariant(role != .leader, "a leader campaigns")
         tracker.resetVotes()
@@ -262,13 +279,17 @@ extension Raft {
         reset(term: term)
         role = .leader
         leader = id
+
         if let own = tracker.progress.position(of: id) {
             _ = tracker.progress[at: own].acknowledge(log.durable)
             tracker.progress[at: own].becomeReplicate()
         }
+
         uncommittedBytes = log.payloadBytes(after: log.commit, through: log.lastIndex)
+
         // The uncommitted entries may hold a membership change. No other one is proposed until all of them are applied.
         pendingChangeIndex = log.lastIndex
+
         // Entries of older terms commit only together with one of this term. Source: the paper, section 5.4.2.
         appendOwn([Entry(term: term, index: log.lastIndex.advanced(by: 1))])
     }

@@ -11,6 +11,7 @@ extension Raft {
         invariant(log.terms.first <= log.memory.first, "entries in memory whose terms are unknown")
         invariant(log.terms.end == log.memory.end, "the terms and the entries end at different indexes")
         invariant(log.memory.first > log.compacted.index, "compacted entries in memory")
+
         invariant(log.compacted.index <= log.applied, "the log is compacted beyond the applied index")
         invariant(log.memory.first <= log.applied.advanced(by: 1), "unapplied entries are not in memory")
         invariant(log.applied <= log.applying, "entries are applied that were not handed out")
@@ -21,9 +22,11 @@ extension Raft {
         invariant(log.commit <= log.lastIndex, "commit beyond the log")
         invariant(log.flights.last <= log.appended, "more in flight than was appended")
         invariant(log.last.term <= term, "the last entry has a later term than the member")
+
         invariant(configurationState.isConsistent, "membership is inconsistent")
         invariant(electors.isEmpty || vote == id && leader == .none, "votes are counted outside an election")
         invariant(!isRecovering || role == .follower, "a member campaigns while it recovers")
+
         switch role {
         case .leader: checkLeaderInvariants()
         case .candidate: invariant(vote == id && leader == .none, "a candidate follows another member")
@@ -35,13 +38,16 @@ extension Raft {
     private func checkLeaderInvariants() {
         invariant(leader == id, "a leader follows another member")
         invariant(log.last.term == term, "a leader's log does not end in its term")
+
         let tail = log.payloadBytes(after: log.commit, through: log.lastIndex)
         invariant(tail == uncommittedBytes, "uncommitted bytes are miscounted")
+
         for (member, progress) in tracker.listing {
             invariant(progress.match < progress.next, "progress of \(member): match reaches next")
             invariant(progress.sentCommit < progress.next, "progress of \(member): commit sent beyond entries")
             invariant(progress.next <= log.lastIndex.advanced(by: 1), "progress of \(member): next beyond the log")
         }
+
         invariant(isVoter, "the leader is not a voter")
     }
 }
@@ -70,6 +76,7 @@ package struct RaftWitness: Sendable {
 
     package mutating func check(_ raft: borrowing Raft) {
         raft.checkInvariants()
+
         let now = Past(
             term: raft.term, vote: raft.vote, role: raft.role, leader: raft.leader, commit: raft.commit,
             commitTerm: raft.log.terms.term(at: raft.commit), applied: raft.applied, firstIndex: raft.firstIndex,
@@ -83,12 +90,15 @@ package struct RaftWitness: Sendable {
         invariant(now.commit >= past.commit, "commit went back")
         invariant(now.applied >= past.applied, "applied went back")
         invariant(now.firstIndex >= past.firstIndex, "the log's start went back")
+
         if let here = raft.log.terms.term(at: past.commit), let before = past.commitTerm {
             invariant(here == before, "a committed entry changed")
         }
+
         guard now.term == past.term else { return }
         invariant(past.vote == .none || now.vote == past.vote, "vote changed within a term")
         invariant(past.leader == .none || now.leader == .none || past.leader == now.leader, "two leaders in a term")
+
         if past.role == .leader {
             invariant(now.role == .leader || now.role == .follower, "a leader became candidate within its term")
             if now.role == .leader {

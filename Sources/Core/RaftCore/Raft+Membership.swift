@@ -18,10 +18,12 @@ extension Raft {
 
     private mutating func adaptLeader() {
         guard isVoter else { return stepDownRemoved() }
+
         // A smaller quorum may have acknowledged more. New members get their first message at once.
         advanceCommit()
         owesAppends = true
         confirmReads()
+
         if transferTarget != .none, !tracker.configuration.voters.contains(transferTarget) { transferTarget = .none }
     }
 
@@ -39,6 +41,7 @@ extension Raft {
         guard role == .leader, tracker.configuration.autoLeave, log.applied >= pendingChangeIndex,
             transferTarget == .none, tracker.progress.position(of: id) != nil
         else { return }
+
         let index = log.lastIndex.advanced(by: 1)
         pendingChangeIndex = index
         appendOwn([Entry(term: term, index: index, kind: .configurationChangeV2)])

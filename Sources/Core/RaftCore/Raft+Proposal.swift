@@ -22,6 +22,7 @@ extension Raft {
         _ change: ConfigurationChange, kind: EntryKind, payload: Bytes
     ) throws(ProposalError) -> EntryID {
         invariant(kind.changesConfiguration, "a membership change is proposed as a normal entry")
+
         if role == .leader {
             if pendingChangeIndex > log.applied { throw .configurationChangePending }
             do throws(ConfigurationChangeError) {
@@ -30,6 +31,7 @@ extension Raft {
                 throw .configurationChangeInvalid(error)
             }
         }
+
         return try propose([Entry(term: .zero, index: .zero, kind: kind, payload: payload)])
     }
 
@@ -37,11 +39,14 @@ extension Raft {
         guard role == .leader else { throw leader == .none ? .noLeader : .notLeader }
         if tracker.progress.position(of: id) == nil { throw .notMember }
         if transferTarget != .none { throw .leadershipTransferring(to: transferTarget) }
+
+        // Empty entries always pass. If nothing is uncommitted, one proposal may exceed the size limit.
         let bytes = entries.reduce(0) { $0 + $1.payload.count }
         if bytes > 0, isApplyBehind { throw .uncommittedBytesExceeded }
         if bytes > 0, uncommittedBytes > 0, uncommittedBytes + bytes > configuration.uncommittedBytesMax {
             throw .uncommittedBytesExceeded
         }
+
         let first = log.lastIndex.advanced(by: 1)
         var entries = entries
         for position in entries.indices {
@@ -49,6 +54,7 @@ extension Raft {
             entries[position].index = first.advanced(by: position)
             if entries[position].kind.changesConfiguration { pendingChangeIndex = entries[position].index }
         }
+
         appendOwn(entries)
         return EntryID(term: term, index: first)
     }

@@ -12,6 +12,7 @@ extension Raft {
             reads.add(.local(context))
             return
         }
+
         if leader == .none { throw .noLeader }
         let entry = Entry(term: .zero, index: .zero, payload: ReadQueue.encode(context))
         var request = Message(type: .readIndex, to: leader, entries: [entry])
@@ -19,15 +20,19 @@ extension Raft {
         send(request)
     }
 
-    /// A read of a follower. Dropped when this member does not lead or has too many; the follower asks again.
+    /// Handles a follower's request for a read index. The request is dropped if this member does not lead, or has too
+    /// many pending reads. The follower then asks again.
     mutating func handleForwardedRead(_ message: Message) {
         guard role == .leader, message.entries.count == 1, reads.count < configuration.pendingReadsMax else { return }
+
         let origin: ReadQueue.Origin = .remote(message.from, message.entries[0].payload)
         if confirmsLeadership(message) { respond(origin, index: log.commit) } else { reads.add(origin) }
     }
 
-    /// A follower asks after its reads have begun, so a request that names this term proves as much as the response to
-    /// a round. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
+    /// Returns whether the request itself proves that this member still leads, so that no heartbeat round is needed.
+    ///
+    /// A follower asks after its reads have begun, so a request that names this term proves as much as a response to a
+    /// heartbeat. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
     private func confirmsLeadership(_ request: Message) -> Bool {
         request.readerTerm == term && request.recovery == 0 && hasCommittedInTerm
             && tracker.isQuorum(id, request.from, commit: log.commit)

@@ -19,12 +19,14 @@ extension Raft {
     package mutating func ready() -> Ready {
         if canStartReadRound { startReadRound() }
         sendOwedAppends()
+
         lastReadyNumber += 1
         var ready = Ready(number: lastReadyNumber)
         if softState != emittedSoftState {
             emittedSoftState = softState
             ready.softState = softState
         }
+
         ready.appends = log.takeAppends()
         ready.mustSync = owesTermOrVote || !ready.appends.isEmpty
         let hardState = HardState(term: term, vote: vote, commit: log.commit)
@@ -32,11 +34,14 @@ extension Raft {
             emittedHardState = hardState
             ready.hardState = hardState
         }
+
         if ready.needsAppend {
             log.flights.add(
                 AppendFlights.Flight(
                     number: ready.number, last: ready.appends.last?.index ?? .zero, hardState: ready.hardState))
         }
+
+        // Votes and acknowledgements promise durable state, so they wait for any append that is in flight.
         ready.messages = take(&outbox)
         let promises = take(&outboxAfterAppend)
         if log.flights.isEmpty {
@@ -44,6 +49,7 @@ extension Raft {
         } else {
             ready.messagesAfterAppend = promises
         }
+
         ready.committed = log.takeCommitted(
             batchBytesMax: configuration.applyBatchBytesMax,
             outstandingBytesMax: configuration.applyOutstandingBytesMax)
@@ -56,10 +62,12 @@ extension Raft {
     /// are synced. Numbers may be skipped and repeated.
     package mutating func appendDurable(through number: UInt64) {
         invariant(number <= lastReadyNumber, "a Ready that was never handed out is reported durable")
+
         while let flight = log.flights.landFirst(through: number) {
             if let hardState = flight.hardState { durableHardState = hardState }
             log.durable = max(log.durable, flight.last)
         }
+
         switch role {
         case .leader: acknowledgeOwnLog()
         case .candidate: countOwnVote()
@@ -106,11 +114,13 @@ extension Raft {
         message.bootstrap = bootstrap
         message.recovery = role == .leader ? tracker.progress[message.to]?.recovery ?? 0 : recovery
         invariant(message.to != id && message.to != .none, "a message has no receiver, or is addressed to its sender")
+
         switch message.type {
         case .readIndex: break
         case .preVote, .preVoteResponse: invariant(message.term != .zero, "a pre-vote message has no term")
         default: message.term = term
         }
+
         let isPromise: Bool =
             switch message.type {
             case .appendResponse: !message.reject && message.index > .zero

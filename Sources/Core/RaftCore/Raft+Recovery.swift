@@ -7,8 +7,8 @@ package import MartletPrimitives
 /// log then has everything that it had acknowledged and that can still be committed. No campaign from before the loss
 /// can win with a forgotten vote either, because a quorum has an entry that the candidate lacks.
 ///
-/// Of two voters, the other one is no quorum. But it has every committed entry, so it `vouches` for the member that
-/// recovers.
+/// In a cluster of two voters, the remaining voter is no quorum and cannot commit the fence alone. But it has every
+/// committed entry, so it `vouches` for the recovering member, whose responses then count at once.
 ///
 /// Sources: B. Liskov and J. Cowling, "Viewstamped Replication Revisited", 2012, section 4.3; R. Alagappan et al.,
 /// "Protocol-Aware Recovery for Consensus-Based Storage", 2018.
@@ -19,7 +19,7 @@ extension Raft {
     ///
     /// - Parameters:
     ///   - number: differs from process to process, so that no earlier fence counts.
-    ///   - wasEmpty: true if the member has lost its store too, and all else that tells of its past.
+    ///   - wasEmpty: true if the member has also lost its store and every other file.
     package mutating func beginRecovery(number: UInt64, wasEmpty: Bool = false) {
         invariant(role == .follower && number != 0, "only a follower that has just started recovers")
         recovery = number
@@ -36,14 +36,15 @@ extension Raft {
             && !log.hasUnappliedChanges(through: log.lastIndex)
     }
 
-    /// True if the other voter may vote for this member, and count for it, while it recovers. Every quorum includes
-    /// this member, so it has each committed entry, and no term can have had a leader without its vote.
+    /// True if the other voter of a pair may vote for this member, and count in its quorums, even while that voter
+    /// recovers. Every quorum includes this member, so it has each committed entry, and no term can have had a leader
+    /// without its vote.
     ///
     /// Two voters in this member's configuration do not prove that. A change counts from its application, and until
     /// then the other member may have committed entries alone, or with a third. Hence `isPairSettled`.
     var vouches: Bool { isPairSettled && !isRecovering && isPair }
 
-    /// Records that this process has worked together with a quorum.
+    /// Sets `wasInStep` once this process knows a leader and a committed entry of the current term.
     mutating func noteStep() {
         if !wasInStep, leader != .none, log.term(atCommitted: log.commit) == term { wasInStep = true }
     }
@@ -52,16 +53,18 @@ extension Raft {
     ///
     /// A member with an empty disk does not know whether it went on alone, by `--force-new-cluster`, while the
     /// candidate was switched off. The candidate would vouch for its old data all the same. So it must have been
-    /// running since the two were last in step, which it says by naming its commit index.
+    /// running since the two last worked together (`wasInStep`). It shows that by sending its commit index.
     func provesNewestState(_ request: Message) -> Bool {
         request.context == Message.vouchContext && (!wasEmpty || request.commit > .zero)
     }
 
-    /// Returns the commit index in a heartbeat as far as it can be trusted. Before the fence, the leader may believe
-    /// acknowledgements that were on their way when the log was lost.
+    /// Returns the commit index in a heartbeat as far as it can be trusted, and ends the recovery once that index has
+    /// reached the fence (`heartbeat.index`). Before the fence, the leader may rely on acknowledgements that were in
+    /// flight when the log was lost.
     mutating func trustedCommit(_ heartbeat: Message) -> LogIndex {
         guard isRecovering || heartbeat.recovery != 0 else { return heartbeat.commit }
         guard heartbeat.commit >= heartbeat.index else { return .zero }
+
         if heartbeat.commit <= log.lastIndex { recovery = 0 }
         return heartbeat.commit
     }
@@ -70,6 +73,7 @@ extension Raft {
     mutating func noteRecovery(_ response: Message, position: Int) {
         let known = tracker.progress[at: position]
         guard response.recovery != 0 else { return }
+
         if response.recovery != known.recovery {
             let fence = log.lastIndex.advanced(by: 1)
             tracker.progress[at: position] = tracker.makeProgress(next: fence, isLearner: known.isLearner)

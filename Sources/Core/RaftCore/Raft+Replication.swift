@@ -23,8 +23,10 @@ extension Raft {
     /// 5.4.2.
     mutating func advanceCommit() {
         if tracker.configuration.voters.incoming.isEmpty { return }
+
         let index = tracker.committedIndex(commit: log.commit)
         guard index > log.commit, log.matches(EntryID(term: term, index: index)) else { return }
+
         uncommittedBytes -= log.payloadBytes(after: log.commit, through: index)
         log.commit(through: index)
         owesAppends = true
@@ -35,6 +37,7 @@ extension Raft {
     mutating func sendOwedAppends() {
         guard owesAppends, role == .leader else { return }
         owesAppends = false
+
         var shared: (from: LogIndex, entries: [Entry])?
         for position in 0..<tracker.progress.count where tracker.progress.members[position] != id {
             while tracker.progress[at: position].owesAppend(last: log.lastIndex, commit: log.commit),
@@ -48,6 +51,7 @@ extension Raft {
     private mutating func sendAppend(position: Int, shared: inout (from: LogIndex, entries: [Entry])?) -> Bool {
         let progress = tracker.progress[at: position]
         let previous = progress.next.advanced(by: -1)
+
         let previousTerm: Term
         var entries: [Entry] = []
         do throws(LogStorageError) {
@@ -65,7 +69,9 @@ extension Raft {
         } catch {
             return false
         }
-        // An empty append after a heartbeat's response searches for lost messages, so it needs a response.
+
+        // A notice only announces the commit index, and gets no response. An empty append that follows a heartbeat
+        // response is no notice: it checks for lost messages, so it needs a response.
         let isNotice =
             configuration.sendsCommitNotices && entries.isEmpty && progress.state == .replicate && progress.probesPaused
         var append = Message(
@@ -99,9 +105,11 @@ extension Raft {
             handleRejection(message, position: position)
             return
         }
+
         let isNews = tracker.progress[at: position].acknowledge(message.index)
         let progress = tracker.progress[at: position]
         guard isNews || (progress.match == message.index && progress.state == .probe) else { return }
+
         switch progress.state {
         case .probe: tracker.progress[at: position].becomeReplicate()
         case .replicate: tracker.progress[at: position].inflights.free(through: message.index)
@@ -109,19 +117,21 @@ extension Raft {
             // The member may have another image than the one sent. The log must reach back to its last entry.
             if progress.match >= log.compacted.index { tracker.progress[at: position].becomeReplicate() }
         }
+
         advanceCommit()
         noteOwed(position: position)
         finishTransferIfCaughtUp(message.from, match: tracker.progress[at: position].match)
     }
 
-    /// The member's log lacks the entry before those that were sent. Its hint and the terms of this log tell where to
-    /// try next, and skip whole terms. Source: the paper, end of section 5.3.
+    /// Handles a rejected append: the member's log lacks the entry before those that were sent. The member's hint and
+    /// the terms of this log determine where to try next, and skip whole terms. Source: the paper, end of section 5.3.
     private mutating func handleRejection(_ message: Message, position: Int) {
         var hint = message.conflictHint
         if hint.term > .zero {
             // The member's log contains the hinted entry. Entries of this log with a greater term cannot match.
             hint = log.conflictHint(at: hint.index, term: hint.term)
         }
+
         guard tracker.progress[at: position].retreat(rejected: message.index, hint: hint.index) else { return }
         if tracker.progress[at: position].state == .replicate { tracker.progress[at: position].becomeProbe() }
         noteOwed(position: position)
@@ -152,7 +162,7 @@ extension Raft {
         if let round = ReadQueue.decode(message.context) { confirmReadRound(round, position: position) }
     }
 
-    /// Notes that messages to `member` are probably lost: appends are sent one by one until one is answered.
+    /// Notes that messages to `member` are probably lost. Appends are then sent one by one until one is acknowledged.
     package mutating func reportUnreachable(_ member: MemberID) {
         guard role == .leader, let position = tracker.progress.position(of: member), member != id else { return }
         if tracker.progress[at: position].state == .replicate { tracker.progress[at: position].becomeProbe() }
@@ -164,6 +174,7 @@ extension Raft {
         guard role == .leader, let position = tracker.progress.position(of: member),
             tracker.progress[at: position].state == .snapshot
         else { return }
+
         if !succeeded { tracker.progress[at: position].pendingSnapshot = .zero }
         tracker.progress[at: position].becomeProbe()
         // Probing resumes with the member's response after a success, or with the next heartbeat after a failure.
@@ -184,6 +195,7 @@ extension Raft {
             send(Message(type: .appendResponse, to: message.from, index: log.commit))
             return
         }
+
         let previous = message.previousEntry
         if try log.append(after: previous, message.entries) {
             let last = message.index.advanced(by: message.entries.count)
@@ -205,10 +217,12 @@ extension Raft {
     private func checkCommitted(_ message: Message) throws(RaftError) {
         var last = message.previousEntry
         if log.contradicts(last) { throw .contradictsCommitted(last.index) }
+
         for entry in message.entries where entry.index <= log.commit && entry.term != last.term {
             last = EntryID(term: entry.term, index: entry.index)
             if log.contradicts(last) { throw .contradictsCommitted(last.index) }
         }
+
         // Entries of one term match if the last of them does.
         guard let end = message.entries.last(where: { $0.index <= log.commit }) else { return }
         if log.contradicts(EntryID(term: end.term, index: end.index)) { throw .contradictsCommitted(end.index) }
@@ -221,13 +235,14 @@ extension Raft {
         send(Message(type: .heartbeatResponse, to: message.from, context: message.context))
     }
 
-    /// Responds to the offer of a snapshot. An image is installed by a restart, so the offer of one that this member
-    /// needs only shows that its sender leads. Otherwise the response tells the leader how much this member has.
-    /// Source: the paper, section 7.
+    /// Responds to the offer of a snapshot. The caller installs a snapshot by restarting the member, so if this member
+    /// needs the snapshot, the offer only counts as a heartbeat. Otherwise the response tells the leader this member's
+    /// commit index. Source: the paper, section 7.
     mutating func handleSnapshot(_ message: Message) throws(RaftError) {
         guard let snapshot = message.snapshot else { throw .malformed(.snapshot) }
         if snapshot.index > log.commit { return send(Message(type: .heartbeatResponse, to: message.from)) }
         if log.contradicts(snapshot.entryID) { throw .contradictsCommitted(snapshot.index) }
+
         send(Message(type: .appendResponse, to: message.from, index: log.commit))
     }
 }

@@ -6,6 +6,7 @@ extension Raft {
         noteStep()
         if handOverPatienceTicks > 0 { handOverPatienceTicks -= 1 }
         if waitForVotes() { return }
+
         electionElapsedTicks += 1
         guard role == .leader else {
             if isPromotable || isRecovering, electionElapsedTicks >= randomizedElectionTicks {
@@ -24,11 +25,13 @@ extension Raft {
             electionElapsedTicks = 0
             if configuration.checkQuorum, !checkQuorum() { return }
         }
+
         if isAbdicating || transferTarget != .none {
             transferElapsedTicks += 1
             if transferElapsedTicks >= configuration.electionTicks { endTransfer() }
             if role != .leader { return }
         }
+
         if heartbeatElapsedTicks >= configuration.heartbeatTicks {
             heartbeatElapsedTicks = 0
             if canStartReadRound { openReadRound() }
@@ -43,6 +46,7 @@ extension Raft {
             becomeFollower(term: term, leader: .none)
             return false
         }
+
         for position in 0..<tracker.progress.count where tracker.progress.members[position] != id {
             tracker.progress[at: position].recentlyActive = false
         }
@@ -55,6 +59,7 @@ extension Raft {
     package mutating func step(_ message: Message, isConfirmed: Bool = false) throws(RaftError) {
         try validate(message, isConfirmed: isConfirmed)
         guard settleTerm(message) else { return }
+
         switch message.type {
         case .vote, .preVote: handleVoteRequest(message)
         case .propose: throw .malformed(.propose)
@@ -77,6 +82,7 @@ extension Raft {
             throw .otherFounding(message.from, isLeader: message.type.isFromLeader)
         }
         try checkPlausible(message, isConfirmed: isConfirmed)
+
         switch message.type {
         case .readIndex:
             if message.term != .zero { throw .malformed(message.type) }
@@ -111,8 +117,8 @@ extension Raft {
         }
     }
 
-    /// Compares the message's term with this member's. Follows a newer term; answers or drops a message of an older
-    /// one. Returns true when the message is to be processed further. Source: the paper, section 5.1.
+    /// Compares the message's term with this member's. Adopts a newer term, and refuses or drops a message of an older
+    /// one. Returns true if the message needs further processing. Source: the paper, section 5.1.
     private mutating func settleTerm(_ message: Message) -> Bool {
         if message.term == .zero || message.term == term { return true }
         return message.term > term ? settleNewerTerm(message) : settleOlderTerm(message)
@@ -128,6 +134,7 @@ extension Raft {
                 configuration.checkQuorum && leader != .none && electionElapsedTicks < configuration.electionTicks
             if isInLease, !isForced { return false }
             if message.type == .preVote, awaitsVotes { return false }
+
             // A pre-vote only asks; it changes no term.
             if message.type == .vote { becomeFollower(term: message.term, leader: .none) }
         case .preVoteResponse where !message.reject:
@@ -170,6 +177,7 @@ extension Raft {
     private mutating func stepFromLeader(_ message: Message) throws(RaftError) {
         // A term has one leader: this member, or the one that it has heard from.
         if role == .leader || (leader != .none && leader != message.from) { throw .malformed(message.type) }
+
         handOverPatienceTicks = 0
         if role == .follower {
             electionElapsedTicks = 0
@@ -177,10 +185,13 @@ extension Raft {
         } else {
             becomeFollower(term: term, leader: message.from)
         }
-        // The leader must first learn that this member does not count. An earlier release never does.
+
+        // The leader must first learn of the recovery, so that it stops counting this member's responses. It shows that
+        // by echoing the recovery's number. A leader whose release has no recovery never does.
         if isRecovering, message.recovery != recovery {
             return send(Message(type: .heartbeatResponse, to: message.from))
         }
+
         switch message.type {
         case .append: try handleAppend(message)
         case .heartbeat: try handleHeartbeat(message)
@@ -192,8 +203,10 @@ extension Raft {
         guard let position = tracker.progress.position(of: message.from) else {
             throw .unknownSender(message.from)
         }
+
         noteRecovery(message, position: position)
         tracker.progress[at: position].recentlyActive = true
+
         if message.type == .appendResponse {
             try handleAppendResponse(message, position: position)
         } else {

@@ -10,9 +10,11 @@ extension Raft {
             if role == .follower, leader != .none, leader != target { forwardTransfer(to: target) }
             return
         }
+
         guard target != id, target != transferTarget, tracker.configuration.voters.contains(target),
             let progress = tracker.progress[target], progress.counts(commit: log.commit)
         else { return }
+
         // Repeated requests delay neither the quorum check nor the end of an abdication.
         if !isAbdicating { transferElapsedTicks = 0 }
         transferTarget = target
@@ -27,6 +29,7 @@ extension Raft {
             becomeFollower(term: term, leader: .none)
             return
         }
+
         transferTarget = .none
         transferElapsedTicks = 0
         leaveJointIfDue()

@@ -18,8 +18,8 @@
 
 package import MartletPrimitives
 
-/// One member's Raft state machine. Every call is synchronous and touches memory only; after any call, look at
-/// `hasReady`. The entry points stand in the files of their aspect:
+/// One member's Raft state machine. Every call is synchronous and touches only memory. Check `hasReady` after each
+/// call. The entry points are in these files:
 ///
 /// - `Raft+Ready`: `hasReady`, `ready()`, `appendDurable(through:)`, `applied(through:)`, `evict(through:)`,
 ///   `compactLog(through:)`
@@ -71,7 +71,7 @@ package struct Raft: ~Copyable {
     var wasInStep = false
     /// True if this member recovers on a disk that was empty.
     var wasEmpty = false
-    /// This member supports no candidate whose log ends before this entry, and is no such candidate.
+    /// This member votes for no candidate whose log ends before this entry, and does not campaign if its own log does.
     package var candidateLastMin = EntryID.zero
     /// The voters that should lead only if no other can. That changes when they campaign, and not who can win.
     package var reserves: [MemberID] = []
@@ -119,21 +119,26 @@ package struct Raft: ~Copyable {
         random: PRNG
     ) {
         configuration.validate()
+
         self.configuration = configuration
         self.random = random
         termStep = configuration.firstTermStep
         term = restored.hardState.term
         vote = restored.hardState.vote
         log = RaftLog(restored: restored, storage: storage)
+
         tracker = ProgressTracker(
             inflightMessagesMax: configuration.inflightMessagesMax, inflightBytesMax: configuration.inflightBytesMax)
         invariant(restored.configurationState.isConsistent, "restored membership is inconsistent")
         tracker.restore(restored.configurationState, lastIndex: log.lastIndex)
+
         emittedHardState = HardState(term: term, vote: vote, commit: log.commit)
         durableHardState = emittedHardState
+
         // A torn write may have kept an entry of a new term and lost the hard state behind it. This member has not
         // voted in that term: a vote is synced before it is sent. The next Ready writes the term.
         if log.last.term > term { (term, vote) = (log.last.term, .none) }
+
         emittedSoftState = SoftState(leader: .none, role: .follower)
         resetElectionTimer()
     }
@@ -168,7 +173,7 @@ package struct Raft: ~Copyable {
 
 /// The state on the disk of a member that restarts.
 package struct RestoredState: Sendable {
-    /// `commit` may lag behind `applied`; the greater counts.
+    /// Its `commit` may lag behind `applied`. Raft uses the greater of the two.
     package var hardState: HardState
     /// The membership as of `applied`.
     package var configurationState: ConfigurationState

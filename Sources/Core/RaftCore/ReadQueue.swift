@@ -34,7 +34,7 @@ struct ReadQueue {
         count += 1
     }
 
-    /// Starts a round for all gathered reads, to be answered with `index`.
+    /// Starts a round for all gathered reads. Once it is confirmed, `index` is their read index.
     mutating func startRound(index: LogIndex) {
         lastRound += 1
         rounds.append(Round(number: lastRound, index: index, reads: gathered))

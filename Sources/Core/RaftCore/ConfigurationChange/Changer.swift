@@ -29,6 +29,7 @@ package struct Changer {
         if result.configuration.voters.isJoint { throw .alreadyJoint }
         // Adding the first voters this way would make a quorum of an empty set.
         if result.configuration.voters.incoming.isEmpty { throw .noVotersToLeave }
+
         result.configuration.voters.outgoing = result.configuration.voters.incoming
         try apply(changes, to: &result)
         result.configuration.autoLeave = autoLeave
@@ -40,17 +41,20 @@ package struct Changer {
     package func leaveJoint() throws(ConfigurationChangeError) -> ProgressTracker {
         var result = tracker
         if !result.configuration.voters.isJoint { throw .notJoint }
+
         for learner in result.configuration.learnersNext {
             insert(learner, into: &result.configuration.learners)
             result.progress[learner]?.isLearner = true
         }
         result.configuration.learnersNext = []
+
         for member in result.configuration.voters.outgoing.members
         where !result.configuration.voters.incoming.contains(member)
             && !result.configuration.learners.contains(member)
         {
             result.progress[member] = nil
         }
+
         result.configuration.voters.outgoing = MajorityQuorum()
         result.configuration.autoLeave = false
         check(result)
@@ -64,11 +68,13 @@ package struct Changer {
         var result = tracker
         if result.configuration.voters.isJoint { throw .simpleInJoint }
         try apply(changes, to: &result)
+
         let before = tracker.configuration.voters.incoming
         let after = result.configuration.voters.incoming
         let removed = before.members.count { !after.contains($0) }
         let added = after.members.count { !before.contains($0) }
         if removed + added > 1 { throw .multipleVotersChanged }
+
         check(result)
         return result
     }
@@ -104,6 +110,7 @@ package struct Changer {
             return
         }
         if progress.isLearner { return }
+
         remove(member, from: &result)
         result.progress[member] = progress
         if result.configuration.voters.outgoing.contains(member) {
@@ -136,8 +143,10 @@ package struct Changer {
     private func check(_ result: ProgressTracker) {
         let state = result.configuration.state
         invariant(state.isConsistent, "membership change made an inconsistent membership")
+
         let members = MajorityQuorum(result.configuration.voters.members + result.configuration.learners).members
         invariant(members == result.progress.members, "members and progress differ")
+
         for learner in state.learners {
             invariant(result.progress[learner]?.isLearner == true, "learner's progress is not a learner's")
         }

@@ -46,7 +46,7 @@ package struct ConfigurationChange: Sendable, Hashable {
 
     package var leavesJoint: Bool { transition == .automatic && changes.isEmpty }
 
-    /// True if the change goes through a joint configuration, and if so whether that is left automatically.
+    /// Tells whether the change goes through a joint configuration, and whether that is left automatically.
     package var entersJoint: (joint: Bool, autoLeave: Bool) {
         guard transition != .automatic || changes.count > 1 else { return (false, false) }
         return (true, transition != .jointExplicit)

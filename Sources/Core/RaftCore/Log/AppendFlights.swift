@@ -11,7 +11,7 @@ struct AppendFlights {
         var hardState: HardState?
     }
 
-    /// In order of number.
+    /// The flights in ascending order of their numbers. Those before `head` are complete.
     private var flights: [Flight] = []
     private var head = 0
 
@@ -30,6 +30,7 @@ struct AppendFlights {
         guard head < flights.count, flights[head].number <= number else { return nil }
         let flight = flights[head]
         head += 1
+
         if head == flights.count {
             flights.removeAll(keepingCapacity: true)
             head = 0

@@ -52,6 +52,7 @@ struct EntryWindow {
     /// Removes everything through `index`, which may not be beyond the end.
     mutating func dropFirst(through index: LogIndex) {
         if index < first { return }
+
         let end = position(index.advanced(by: 1))
         for position in head..<end {
             bytes -= storage[position].sizeBytes
@@ -59,6 +60,7 @@ struct EntryWindow {
         }
         head = end
         first = index.advanced(by: 1)
+
         if head > storage.count - head {
             storage.removeFirst(head)
             head = 0
@@ -71,6 +73,7 @@ struct EntryWindow {
         let end = position(to)
         if start >= end { return [] }
         if bytesMax == .max { return Array(storage[start..<end]) }
+
         var sum = 0
         var stop = start
         while stop < end {

@@ -25,10 +25,12 @@ extension RaftLog {
     /// The next entries to apply.
     mutating func takeCommitted(batchBytesMax: Int, outstandingBytesMax: Int) -> [Entry] {
         guard hasCommitted(outstandingBytesMax: outstandingBytesMax) else { return [] }
+
         let entries = memory.entries(
             from: applying.advanced(by: 1), to: appliable.advanced(by: 1), bytesMax: batchBytesMax)
         var bytes = 0
         for entry in entries { bytes += entry.sizeBytes }
+
         applying = applying.advanced(by: entries.count)
         applyBatches.append((applying, bytes))
         applyOutstandingBytes += bytes
@@ -38,6 +40,7 @@ extension RaftLog {
     mutating func applied(through index: LogIndex) {
         invariant(index <= applying, "applied beyond what was handed out")
         applied = max(applied, index)
+
         let done = applyBatches.prefix { $0.last <= index }
         for batch in done { applyOutstandingBytes -= batch.bytes }
         applyBatches.removeFirst(done.count)
@@ -55,6 +58,7 @@ extension RaftLog {
     /// remains.
     mutating func evict(keepingBytes bytesMax: Int) {
         guard memory.bytes > bytesMax else { return }
+
         let limit = min(applied, durable)
         var bytes = memory.bytes
         var next = memory.first
@@ -70,6 +74,7 @@ extension RaftLog {
     mutating func compact(through index: LogIndex) -> Bool {
         invariant(index <= applied, "log compacted beyond the applied index")
         guard index > compacted.index, let term = try? term(at: index) else { return false }
+
         compacted = EntryID(term: term, index: index)
         memory.dropFirst(through: index)
         // The entry at `index` keeps its term: members that have it can be appended to.

@@ -31,6 +31,8 @@ struct RaftLog {
         invariant(restored.applied >= restored.compacted.index, "applied index before the log's start")
         invariant(first > restored.compacted.index, "restored entries before the log's start")
         invariant(first <= restored.applied.advanced(by: 1), "restored entries miss some that are not applied")
+
+        // The terms begin with the entry before those in memory, because an append must name its predecessor.
         memory = EntryWindow(first: first)
         if first == compacted.index.advanced(by: 1) {
             terms = TermRuns(first: compacted.index)
@@ -42,10 +44,12 @@ struct RaftLog {
             terms = TermRuns(first: before)
             terms.append(index: before, term: term!)
         }
+
         for entry in restored.entries {
             memory.append(entry)
             terms.append(index: entry.index, term: entry.term)
         }
+
         let last = memory.end.advanced(by: -1)
         commit = max(restored.hardState.commit, restored.applied, RaftLog.provenCommit(restored))
         invariant(commit <= last, "restored commit index beyond the log: durable entries were lost")
@@ -71,7 +75,7 @@ struct RaftLog {
     var firstIndex: LogIndex { compacted.index.advanced(by: 1) }
     var lastIndex: LogIndex { memory.end.advanced(by: -1) }
 
-    /// The last entry's identity; `terms` covers it always.
+    /// The last entry of the log. Its term is always in `terms`.
     var last: EntryID { EntryID(term: terms.term(at: lastIndex)!, index: lastIndex) }
 
     /// The term at an index between `compacted.index` and `lastIndex`.
@@ -116,9 +120,11 @@ struct RaftLog {
         guard let position = entries.firstIndex(where: { !matches(EntryID(term: $0.term, index: $0.index)) }) else {
             return true
         }
+
         let start = entries[position].index
         if start <= commit { throw .contradictsCommitted(start) }
         if start <= lastIndex { truncate(from: start) }
+
         for entry in entries[position...] { terms.append(index: entry.index, term: entry.term) }
         memory.append(entries[position...])
         return true
@@ -146,6 +152,8 @@ struct RaftLog {
         if let found = terms.lastIndex(notAfter: min(index, lastIndex), termAtMost: term) {
             return EntryID(term: terms.term(at: found) ?? .zero, index: found)
         }
+
+        // The position lies before the terms that are in memory, so the search continues in storage.
         var index = min(index, terms.first.advanced(by: terms.first == .zero ? 0 : -1))
         while index > compacted.index, let here = try? storage.term(at: index) {
             if here <= term { return EntryID(term: here, index: index) }
@@ -161,6 +169,7 @@ struct RaftLog {
         if from > lastIndex { return [] }
         if from >= memory.first { return memory.entries(from: from, to: memory.end, bytesMax: bytesMax) }
         if from <= compacted.index { throw .compacted }
+
         let entries = try storage.entries(from: from, to: memory.first, bytesMax: bytesMax)
         invariant(entries.first?.index == from, "log storage returned other entries than asked for")
         return entries

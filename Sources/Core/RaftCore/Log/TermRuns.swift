@@ -46,6 +46,7 @@ struct TermRuns {
             end = first
             return
         }
+
         first = index.advanced(by: 1)
         let position = runPosition(first)
         runs.removeFirst(position)
@@ -72,9 +73,11 @@ struct TermRuns {
     /// The last covered index at or before `index` whose term is at most `term`, or nil when there is none.
     func lastIndex(notAfter index: LogIndex, termAtMost term: Term) -> LogIndex? {
         guard index >= first, !runs.isEmpty else { return nil }
+
         let start = min(index, end.advanced(by: -1))
         var position = runPosition(start)
         if runs[position].term <= term { return start }
+
         while position > 0 {
             position -= 1
             if runs[position].term <= term { return runs[position + 1].start.advanced(by: -1) }

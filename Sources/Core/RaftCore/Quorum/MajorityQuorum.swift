@@ -50,6 +50,7 @@ package struct MajorityQuorum: Sendable, Hashable {
     /// The result when `vote` gives each voter's response, nil where there is none yet.
     package func result(_ vote: (MemberID) -> Bool?) -> VoteResult {
         if members.isEmpty { return .won }
+
         var granted = 0
         var missing = 0
         for member in members {
@@ -59,6 +60,7 @@ package struct MajorityQuorum: Sendable, Hashable {
             case .none: missing += 1
             }
         }
+
         let needed = members.count / 2 + 1
         if granted >= needed { return .won }
         return granted + missing >= needed ? .pending : .lost

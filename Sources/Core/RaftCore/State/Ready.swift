@@ -34,14 +34,14 @@ package struct ReadState: Sendable, Hashable {
 
 /// The work the core has for its caller, taken by `Raft.ready()`. The caller:
 ///
-/// 1. sends `messages` at once, in order (a leader's appends leave before its own disk has answered);
+/// 1. sends `messages` at once, in order (a leader's appends leave before its own disk has synced them);
 /// 2. when `needsAppend`: makes `appends` and `hardState` durable, in that order, after those of all Readys
 ///    before (with a sync if `mustSync`); it may take further Readys meanwhile;
 /// 3. once *that and every Ready before* is durable, calls `Raft.appendDurable(through: number)` and sends
 ///    `messagesAfterAppend`. A Ready without `needsAppend` has no `messagesAfterAppend` unless one before it is still
 ///    in flight; calling `appendDurable` for it alone is then not required (a later number covers it);
 /// 4. applies `committed` (after those of all Readys before), and calls `Raft.applied(through:)`;
-/// 5. answers `readStates` when the state machine has applied their index.
+/// 5. responds to `readStates` when the state machine has applied their index.
 package struct Ready: Sendable {
     /// Counts Readys of this `Raft` value, from 1.
     package var number: UInt64

@@ -38,6 +38,7 @@ package struct Inflights: Sendable, Hashable {
             bytes -= items[head].bytes
             head += 1
         }
+
         if head == items.count {
             items.removeAll(keepingCapacity: true)
             head = 0

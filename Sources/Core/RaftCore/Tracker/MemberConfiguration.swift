@@ -35,6 +35,7 @@ extension ConfigurationState {
             !members.contains(.none) && zip(members, members.dropFirst()).allSatisfy { $0 < $1 }
         }
         guard isSet(voters), isSet(learners), isSet(votersOutgoing), isSet(learnersNext) else { return false }
+
         for learner in learners where voters.contains(learner) || votersOutgoing.contains(learner) { return false }
         for next in learnersNext where voters.contains(next) || !votersOutgoing.contains(next) { return false }
         if !isJoint, autoLeave || !learnersNext.isEmpty { return false }

@@ -4,7 +4,7 @@ package import MartletPrimitives
 /// 5.3 (nextIndex, matchIndex); the thesis, section 10.2 (pipelining).
 package struct Progress: Sendable, Hashable {
     package enum State: UInt8, Sendable, Hashable {
-        /// The member's log end is not known: one append message per heartbeat interval, until one is answered.
+        /// The end of the member's log is unknown. It gets one append per heartbeat interval until it responds.
         case probe
         /// Appends are pipelined, optimistically, within the inflight window.
         case replicate
@@ -28,8 +28,8 @@ package struct Progress: Sendable, Hashable {
     package internal(set) var recentlyActive = true
     /// True when an append was sent, and another that carries nothing new must wait for a heartbeat's response.
     package internal(set) var probesPaused = false
-    /// True while a large probe is unanswered. Further probes then carry no entries: each copy would block a slow link
-    /// again, and the response to an empty one shows as well where the member's log ends.
+    /// True while a large probe has no response. Further probes then carry no entries, because each copy would block a
+    /// slow link again. The response to an empty probe also shows where the member's log ends.
     private var awaitsLargeProbe = false
     package internal(set) var isLearner: Bool
     package internal(set) var inflights: Inflights
@@ -127,6 +127,7 @@ package struct Progress: Sendable, Hashable {
             sentCommit = min(sentCommit, match)
             return true
         }
+
         // While probing there is one message under way. A refusal of another one is out of date.
         if lastSent != rejected { return false }
         next = max(min(rejected, hint.advanced(by: 1)), match.advanced(by: 1))

@@ -1,6 +1,6 @@
 package import MartletPrimitives
 
-/// Members' progress in order of identity, so that nothing ever depends on a hash's order. Few members: O(n) access.
+/// The progress of each member, sorted by ID so that no decision depends on hash order. Access is O(members).
 package struct ProgressMap: Sendable {
     /// Sorted.
     package private(set) var members: [MemberID] = []
