@@ -12,8 +12,10 @@ extension Endpoint {
     ///   - protocols: the ALPN protocols to offer instead of HTTP/2.
     func tlsSource(_ tls: TLSConfiguration?, protocols: [String]? = nil) throws(ClientError) -> TLSContextSource? {
         guard security != .plaintext, var tls = tls ?? (security == .tls ? .client() : nil) else { return nil }
+
         if let protocols { tls.applicationProtocols = protocols }
         if tls.serverName == nil, case .tcp(let host, _) = address { tls.serverName = host }
+
         do throws(TLSError) { return try TLSContextSource(tls) } catch {
             throw ClientError(.unavailable, error.message)
         }

@@ -17,16 +17,17 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// The original text.
     package let description: String
 
-    /// Returns nil if the text has none of these forms.
+    /// Returns nil if the text is not a valid endpoint.
     package init?(_ text: String) {
         description = text
         let hasScheme = ServerURL.scheme(of: text) != nil
         guard let url = ServerURL(endpoint: Self.plain(text)) else { return nil }
+
         address = url.address
         security = !hasScheme ? .configured : url.isSecure ? .tls : .plaintext
     }
 
-    /// Rewrites the spellings that only clients accept.
+    /// Rewrites the spellings that only clients accept into a form that `ServerURL` parses.
     private static func plain(_ text: String) -> String {
         var rest = text[...]
         if let scheme = ServerURL.scheme(of: text) {
@@ -34,16 +35,22 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
             guard scheme == .http || scheme == .https, rest.hasPrefix("//") else { return text }
             rest = rest.dropFirst(2)
         }
+
         let head = text[..<rest.startIndex]
         if let at = rest.prefix(while: { !"/?#".contains($0) }).lastIndex(of: "@") { rest = rest[at...].dropFirst() }
         if rest.hasPrefix(":") { return "\(head)127.0.0.1\(rest)" }
-        // A member that listens on all addresses may have only those of IPv4.
+
+        // A member that listens on `[::]` may have only IPv4 addresses, so the IPv6 loopback address would not reach
+        // it.
         if rest.hasPrefix("[::]:") { return "\(head)localhost\(rest.dropFirst(4))" }
+
+        // Only an IPv6 address keeps its brackets.
         if rest.hasPrefix("["), let bracket = rest.firstIndex(of: "]"), !rest[..<bracket].contains(":"),
             rest[bracket...].hasPrefix("]:")
         {
             return "\(head)\(rest[..<bracket].dropFirst())\(rest[bracket...].dropFirst())"
         }
+
         return "\(head)\(rest)"
     }
 }

@@ -26,15 +26,19 @@ extension EtcdClient {
     package func acquire(_ name: String, value: String, lease: Int64) async throws -> Etcdserverpb_RangeResponse? {
         var own = Etcdserverpb_RangeRequest()
         own.key = Data("\(name)/\(String(lease, radix: 16))".utf8)
+
         var older = Etcdserverpb_RangeRequest()
         (older.key, older.rangeEnd) = (Data("\(name)/".utf8), Data("\(name)0".utf8))
         (older.sortTarget, older.sortOrder, older.limit) = (.create, .descend, 1)
+
         let entry = try await retrying { try await create(own.key, value: value, lease: lease, reading: [own, older]) }
         let reads = entry.responses.suffix(2).map(\.responseRange)
         guard var first = reads.first, let created = first.kvs.first?.createRevision else { return nil }
         first.header = entry.header
+
         if reads.last?.count == 1 { return first }
 
+        // Each contender waits only for its direct predecessor, so a deletion wakes one waiter.
         older.maxCreateRevision = created - 1
         return try await retrying {
             while true {
@@ -64,8 +68,10 @@ extension EtcdClient {
     ) async throws -> Etcdserverpb_TxnResponse {
         var isMissing = Etcdserverpb_Compare()
         (isMissing.key, isMissing.target, isMissing.createRevision) = (key, .create, 0)
+
         var put = Etcdserverpb_PutRequest()
         (put.key, put.value, put.lease) = (key, Data(value.utf8), lease)
+
         var request = Etcdserverpb_TxnRequest()
         request.compare = [isMissing]
         request.failure = ranges.map { range in Etcdserverpb_RequestOp.with { $0.requestRange = range } }
@@ -78,8 +84,10 @@ extension EtcdClient {
     private func waitForDeletion(of key: Data, after revision: Int64) async throws {
         var request = Etcdserverpb_WatchCreateRequest()
         (request.key, request.startRevision, request.filters) = (key, revision + 1, [.noput])
+
         let stream = try await watch(request, requiresLeader: true)
         defer { stream.cancel() }
+
         var responses = stream.makeAsyncIterator()
         while let response = try? await responses.nextMessage(), !response.canceled {
             if !response.events.isEmpty { return }

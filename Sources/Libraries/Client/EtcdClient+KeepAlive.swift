@@ -12,7 +12,8 @@ extension EtcdClient {
         try await renew(lease: lease, timeout: configuration.requestTimeout)
     }
 
-    /// Renews a lease until the cluster reports its end. Throws if the lease's time passes without a renewal.
+    /// Renews a lease until the cluster reports that it no longer exists. Throws if the time to live passes without a
+    /// successful renewal.
     ///
     /// - Parameter seconds: the time to live, with which the lease has just been granted or renewed.
     package func keepAlive(lease: Int64, seconds: Int64, each: (Renewal) throws -> Void = { _ in }) async throws {
@@ -20,15 +21,18 @@ extension EtcdClient {
         let timeToLive = TimeAmount.seconds(min(seconds, 1_000_000_000))
         // Renewing after a third of the time to live leaves time for two attempts.
         let interval = max(TimeAmount.milliseconds(500), .nanoseconds(timeToLive.nanoseconds / 3))
+
         var expiry = NIODeadline.now() + timeToLive
         var pause = interval
         while true {
             try await Task.pause(for: .nanoseconds(pause.nanoseconds))
+
             let sentAt = NIODeadline.now()
             do {
                 let timeout = min(interval, configuration.requestTimeout, max(expiry - sentAt, .milliseconds(100)))
                 let renewal = try await renew(lease: lease, timeout: timeout)
                 try each(renewal)
+
                 guard renewal.ttl > 0 else { return }
                 (expiry, pause) = (sentAt + timeToLive, interval)
             } catch let error as ClientError {

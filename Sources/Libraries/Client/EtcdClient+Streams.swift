@@ -33,6 +33,7 @@ package struct TypedStream<Request: Message & Sendable, Response: Message & Send
             let message: [UInt8]?
             do throws(RPCStatus) { message = try await call.stream.next() } catch { throw call.failure(error) }
             guard let message else { return nil }
+
             let response: Response = try EtcdClient.decode(message)
             // A watch stream reports an outdated token in a response, and stays open with that token.
             if let watch = response as? Etcdserverpb_WatchResponse, watch.canceled,
@@ -41,6 +42,7 @@ package struct TypedStream<Request: Message & Sendable, Response: Message & Send
                 call.cancel()
                 throw ClientError(.unavailable, watch.cancelReason)
             }
+
             return response
         }
     }
@@ -77,17 +79,20 @@ extension EtcdClient {
         return stream
     }
 
-    /// Reads a range with etcd 3.7's RangeStream, which has no limit on the size of the answer.
+    /// Reads a range with etcd 3.7's RangeStream, which has no limit on the size of the response.
     package func rangeInParts(_ request: Etcdserverpb_RangeRequest) async throws -> Etcdserverpb_RangeResponse {
         let stream: TypedStream<Etcdserverpb_RangeRequest, Etcdserverpb_RangeStreamResponse> =
             try await stream(.rangeStream)
+
         let limit = Task {
             try await Task.pause(for: .nanoseconds(configuration.requestTimeout.nanoseconds))
             stream.cancel()
         }
         defer { limit.cancel() }
+
         try await stream.send(request)
         stream.finish()
+
         var whole = Etcdserverpb_RangeResponse()
         do {
             for try await part in stream { try whole.merge(serializedBytes: Self.encode(part.rangeResponse)) }
@@ -97,7 +102,7 @@ extension EtcdClient {
         return whole
     }
 
-    /// A stream that renews leases: one answer for each request.
+    /// A stream that renews leases. The server sends one response for each request.
     package func leaseKeepAliveStream() async throws(ClientError) -> KeepAliveStream {
         try await stream(.leaseKeepAlive)
     }

@@ -7,7 +7,7 @@ package import NIOCore
 import SwiftProtobuf
 
 /// A client of an etcd v3 cluster with typed calls. It uses one connection at a time, to the first endpoint that
-/// answers.
+/// responds.
 ///
 /// Owner thread: none. Any task may call every method. Connections belong to the event loops of the given group.
 ///
@@ -17,7 +17,7 @@ import SwiftProtobuf
 package final class EtcdClient: Sendable {
     /// The settings of a client.
     package struct Configuration: Sendable {
-        /// Endpoints are tried in this order, starting with the last one that answered. Must not be empty.
+        /// Endpoints are tried in this order, starting with the last one that responded. Must not be empty.
         package var endpoints: [Endpoint]
         /// TLS for endpoints with `https` and for those without a scheme. With nil, the latter use plain text.
         package var tls: TLSConfiguration?
@@ -32,7 +32,7 @@ package final class EtcdClient: Sendable {
         /// While a call is open, the client pings a server that was silent for this time; nil disables pings. etcd
         /// closes connections that ping more often than every five seconds.
         package var keepaliveTime: TimeAmount?
-        /// If the server does not answer a ping within this time, the connection is closed and its calls fail with
+        /// If the server does not respond to a ping within this time, the connection is closed and its calls fail with
         /// UNAVAILABLE.
         package var keepaliveTimeout: TimeAmount = .seconds(20)
         /// The maximum size of a request. A larger request fails with RESOURCE_EXHAUSTED and is not sent.
@@ -70,7 +70,9 @@ package final class EtcdClient: Sendable {
     }
 
     private struct State {
+        /// The connections, by the index of their endpoint.
         var connections: [Int: Connection] = [:]
+        /// The index of the endpoint that the next call tries first.
         var preferred = 0
         var token: String?
         var isClosed = false
@@ -110,6 +112,7 @@ package final class EtcdClient: Sendable {
     ) async throws(ClientError) -> Response {
         let deadline = NIODeadline.now() + (timeout ?? configuration.requestTimeout)
         let message = try Self.encode(request)
+
         while true {
             let (connection, index) = try await connection(until: deadline)
             do throws(ClientError) {
@@ -121,6 +124,7 @@ package final class EtcdClient: Sendable {
                 if error.code == .unavailable || leavesSilentMember && error.isDeadlineExceeded {
                     await drop(index, connection)
                 }
+
                 if forgetToken(ifRefusedBy: error.message) { continue }
                 guard isRead, error.code == .unavailable, NIODeadline.now() < deadline else { throw error }
                 try await pause(until: deadline)
@@ -134,12 +138,14 @@ package final class EtcdClient: Sendable {
     ) async throws(ClientError) -> HTTPClient.Response {
         let deadline = NIODeadline.now() + configuration.requestTimeout
         var (request, index, token) = (request, 0, configuration.token)
+
         // gRPC is needed only to choose an endpoint or to get a token. A single endpoint may serve plain HTTP only.
         if configuration.endpoints.count > 1 || configuration.credentials != nil {
             let (connection, current) = try await connection(until: deadline)
             (index, token) = (current, try await metadata(connection, until: deadline).first?.1)
         }
         if let token { request.headers.append(("Authorization", token)) }
+
         let endpoint = configuration.endpoints[index]
         do throws(ClientError) {
             let response = try await HTTPClient.send(
@@ -151,7 +157,8 @@ package final class EtcdClient: Sendable {
             if error.message.hasSuffix(": timed out") {
                 configuration.onConnectionFailure(endpoint, error)
             } else {
-                // A failed gRPC handshake has a better reason, such as a refused certificate, and is reported.
+                // If a gRPC connection fails too, its error is thrown instead, because it names the cause, such as a
+                // refused certificate.
                 _ = try await open(index, within: configuration.dialTimeout)
             }
             throw error
@@ -167,6 +174,7 @@ package final class EtcdClient: Sendable {
     ) async throws(ClientError) -> TypedStream<Request, Response> {
         let deadline = NIODeadline.now() + configuration.dialTimeout * configuration.endpoints.count
         let (connection, index) = try await connection(until: deadline)
+
         var metadata = try await metadata(connection, until: deadline)
         if requiresLeader { metadata.append(("hasleader", "true")) }
         let stream = connection.stream(RPCPath(method), metadata: metadata + headers)
@@ -203,15 +211,18 @@ package final class EtcdClient: Sendable {
         while true {
             let (preferred, isClosed) = state.withLockedValue { ($0.preferred, $0.isClosed) }
             if isClosed { throw ClientError(.cancelled, "the client is closed") }
+
             var lasting: [ClientError] = []
             for offset in configuration.endpoints.indices {
                 let index = (preferred + offset) % configuration.endpoints.count
-                // A host that is switched off answers nothing. It must leave time for the endpoints after it.
+                // A host that is switched off never responds. Each attempt gets only a share of the remaining time, so
+                // that the other endpoints are tried too.
                 let share = (deadline - .now()).nanoseconds / Int64(configuration.endpoints.count - offset)
                 do throws(ClientError) { return (try await open(index, within: .nanoseconds(share)), index) } catch {
                     if error.isLasting { lasting.append(error) }
                 }
             }
+
             if let first = lasting.first, lasting.count == configuration.endpoints.count { throw first }
             try await pause(until: deadline)
         }
@@ -221,11 +232,13 @@ package final class EtcdClient: Sendable {
     private func open(_ index: Int, within time: TimeAmount) async throws(ClientError) -> Connection {
         let known = state.withLockedValue { $0.connections[index] }
         if let known, known.isOpen { return known }
+
         let endpoint = configuration.endpoints[index]
         do throws(ClientError) {
             let timeout = min(configuration.dialTimeout, max(.nanoseconds(1), time))
             let connection = try await Connection.connect(
                 endpoint, tls: configuration.tls, timeout: timeout, transport: configuration.transport, group: group)
+
             // Concurrent calls may have dialled too. They all use the first connection.
             let shared = state.withLockedValue { state in
                 if let first = state.connections[index], first.isOpen { return first }
@@ -233,6 +246,7 @@ package final class EtcdClient: Sendable {
                 state.preferred = index
                 return connection
             }
+
             if shared !== connection { await connection.close() }
             configuration.onConnection(endpoint)
             return shared
@@ -265,9 +279,11 @@ package final class EtcdClient: Sendable {
             return configuration.token.map { [("token", $0)] } ?? []
         }
         if let token = state.withLockedValue({ $0.token }) { return [("token", token)] }
+
         var request = Etcdserverpb_AuthenticateRequest()
         request.name = credentials.user
         request.password = credentials.password
+
         let reply: [UInt8]
         do throws(ClientError) {
             reply = try await connection.unary(
@@ -277,6 +293,7 @@ package final class EtcdClient: Sendable {
             if error.message == "etcdserver: authentication is not enabled" { return [] }
             throw error
         }
+
         let response: Etcdserverpb_AuthenticateResponse = try Self.decode(reply)
         state.withLockedValue { $0.token = response.token }
         return [("token", response.token)]
@@ -286,6 +303,7 @@ package final class EtcdClient: Sendable {
     func forgetToken(ifRefusedBy message: String) -> Bool {
         let reasons = ["etcdserver: invalid auth token", "etcdserver: revision of auth store is old"]
         guard configuration.credentials != nil, reasons.contains(where: { message.hasSuffix($0) }) else { return false }
+
         state.withLockedValue { $0.token = nil }
         return true
     }

@@ -33,7 +33,7 @@ package enum HTTPClient {
     /// The limit of a response body, in bytes.
     private static let bodyBytesMax = 16 << 20
 
-    /// Sends a request and returns the answer. Throws UNAVAILABLE if there is no whole answer within `timeout`.
+    /// Sends a request and returns the response. Throws UNAVAILABLE if the response is not complete within `timeout`.
     package static func send(
         _ request: Request, to endpoint: Endpoint, tls: TLSConfiguration? = nil, timeout: TimeAmount = .seconds(60),
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
@@ -41,7 +41,7 @@ package enum HTTPClient {
         try await send([request], to: endpoint, tls: tls, timeout: timeout, group: group)[0]
     }
 
-    /// Sends requests on one connection, each after the answer to the one before.
+    /// Sends requests on one connection, each after the response to the previous one.
     package static func send(
         _ requests: [Request], to endpoint: Endpoint, tls: TLSConfiguration? = nil, timeout: TimeAmount = .seconds(60),
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
@@ -49,10 +49,12 @@ package enum HTTPClient {
         let security = try endpoint.tlsSource(tls, protocols: ["http/1.1"])
         let host =
             if case .tcp(let host, let port) = endpoint.address { ServerAddress.join(host, port) } else { "localhost" }
+
         let loop = group.next()
         let responses = loop.makePromise(of: [Response].self)
         let deadline = loop.scheduleTask(in: timeout) { responses.fail(ChannelError.connectTimeout(timeout)) }
         defer { deadline.cancel() }
+
         do {
             let channel = try await OutgoingChannel.connect(to: endpoint.address, on: loop, timeout: timeout) {
                 channel in
@@ -69,7 +71,7 @@ package enum HTTPClient {
         }
     }
 
-    /// Sends the requests and collects the answers. Owner: the connection's loop.
+    /// Sends the requests and collects the responses. Owner: the connection's event loop.
     private final class Exchange: ChannelInboundHandler {
         typealias InboundIn = HTTPClientResponsePart
         typealias OutboundOut = HTTPClientRequestPart
@@ -97,6 +99,7 @@ package enum HTTPClient {
                 headers.add(name: "Content-Type", value: request.contentType)
                 headers.add(name: "Content-Length", value: "\(body.count)")
             }
+
             let head = HTTPRequestHead(
                 version: .http1_1, method: HTTPMethod(rawValue: request.method), uri: request.target, headers: headers)
             context.write(wrapOutboundOut(.head(head)), promise: nil)

@@ -34,15 +34,17 @@ final class EmbeddedServer: Sendable {
         do {
             let temporary = try TemporaryDirectory(in: options.storage == .memory ? memoryDirectory : nil)
             let directory = temporary.path
+
             var configuration = MartletServer.ServerConfiguration()
             configuration.servesConsole = false
             switch options.storage {
             case .memory:
                 configuration.dataDirectory = directory + "/data"
-                // The data do not outlive the process, so they need no sync.
+                // The data does not outlive the process, so it needs no sync.
                 configuration.unsafeNoFsync = true
             case .directory(let path): configuration.dataDirectory = path
             }
+
             let socket = directory + "/client.sock"
             configuration.listenClientURLs = [try ServerURL("unix://\(socket)")]
             for url in options.clientURLs { configuration.listenClientURLs.append(try ServerURL(url)) }
@@ -51,12 +53,15 @@ final class EmbeddedServer: Sendable {
             configuration.listenPeerURLs = []
             if let bytes = options.quotaBytes { configuration.quotaBytes = bytes }
             try configuration.validate()
+
             guard let endpoint = Endpoint("unix://\(socket)") else {
                 throw ObjectStoreError(.other, "no endpoint at \(socket)")
             }
+
             let logs = LogQueue()
             let logger = options.logger ?? Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
             let server = try await RunningMember.start(configuration, logger: logger, logQueue: logs)
+
             let bound = zip(options.clientURLs, server.addresses.dropFirst())
             return EmbeddedServer(
                 temporary: temporary, server: server, logs: logs, endpoint: endpoint,

@@ -1,6 +1,10 @@
 // EmbeddedStore: an `ObjectStore` (see `RemoteStore`) whose server runs in the same process.
 //
 // Owner thread: none. All types may be used from any task.
+//
+// Invariants:
+// - The store reaches its server through the same client and API as a remote store, over a private unix socket.
+// - Closing the store stops the server. Only data in `Storage.directory` outlives the store.
 
 public import Logging
 import MartletClient
@@ -30,7 +34,7 @@ extension ObjectStore {
 
 /// The settings of a store in this process.
 public struct EmbeddedOptions: Sendable {
-    /// The place of the data.
+    /// Where the store keeps its data.
     public enum Storage: Sendable, Hashable {
         /// In memory, until the store is closed.
         case memory

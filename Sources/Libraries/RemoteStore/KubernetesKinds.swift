@@ -144,6 +144,7 @@ package enum KubernetesKinds {
     package static func matches(_ word: String, names: some Sequence<String>, _ group: String) -> Bool {
         let parts = word.lowercased().split(separator: ".", omittingEmptySubsequences: false)
         guard names.contains(String(parts[0])) else { return false }
+
         let own = group.split(separator: ".", omittingEmptySubsequences: false)
         let rest = parts.dropFirst()
         let hasVersion = rest.count > 1 && parts[1].first == "v" && parts[1].dropFirst().first?.isNumber == true

@@ -45,6 +45,7 @@ public struct LabelSelector: Sendable, Hashable {
     /// Splits a selector at the commas outside parentheses.
     private static func parts(of text: String) -> [String] {
         if text.allSatisfy({ $0 == " " }) { return [] }
+
         var parts = [""]
         var depth = 0
         for character in text {
@@ -58,6 +59,7 @@ public struct LabelSelector: Sendable, Hashable {
     private static func requirement(_ text: String) -> Requirement? {
         if let (key, values) = set(text, operator: " notin ") { return .notAmong(key, values) }
         if let (key, values) = set(text, operator: " in ") { return .among(key, values) }
+
         for (sign, isEqual) in [("!=", false), ("==", true), ("=", true)] {
             guard let range = text.firstRange(of: sign) else { continue }
             let key = text[..<range.lowerBound].trimmed
@@ -65,6 +67,7 @@ public struct LabelSelector: Sendable, Hashable {
             guard isKey(key), isValue(value) else { return nil }
             return isEqual ? .among(key, [value]) : .notAmong(key, [value])
         }
+
         if text.hasPrefix("!") {
             let key = text.dropFirst().trimmed
             return isKey(key) ? .absent(key) : nil
@@ -77,6 +80,7 @@ public struct LabelSelector: Sendable, Hashable {
         let key = text[..<range.lowerBound].trimmed
         let list = text[range.upperBound...].trimmed
         guard isKey(key), list.hasPrefix("("), list.hasSuffix(")") else { return nil }
+
         let values = list.dropFirst().dropLast().split(separator: ",", omittingEmptySubsequences: false)
             .map { $0.trimmed }
         guard values.allSatisfy(isValue) else { return nil }

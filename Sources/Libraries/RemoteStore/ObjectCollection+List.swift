@@ -23,6 +23,7 @@ extension ObjectCollection {
     ) async throws(ObjectStoreError) -> ObjectList<Object> {
         let prefix = try store.layout.prefix(resource, namespace: namespace)
         if let limit, limit < 1 { throw .invalid("the limit must be at least 1") }
+
         var start: String?
         var revision: Int64 = 0
         if let continueToken {
@@ -34,6 +35,7 @@ extension ObjectCollection {
             guard version > 0 else { throw .invalid("an exact version must be greater than 0") }
             revision = version.rawValue
         }
+
         let page: StorageClient.Page
         do throws(ObjectStoreError) {
             page = try await store.storage.page(
@@ -42,6 +44,7 @@ extension ObjectCollection {
         } catch {
             throw expired(error, prefix: prefix, start: start)
         }
+
         try check(version, storeIsAt: page.revision)
         return try respond(page, prefix: prefix, revision: revision > 0 ? revision : page.revision)
     }
@@ -52,11 +55,13 @@ extension ObjectCollection {
         var items: [Object] = []
         items.reserveCapacity(page.records.count)
         for record in page.records { items.append(try decode(record)) }
+
         let remaining = Int(page.count) - page.records.count
         var token: String?
         if remaining > 0, let last = page.records.last {
             token = ContinueToken(revision: revision, start: Self.rest(of: last.key, after: prefix) + "\0").text
         }
+
         return ObjectList(
             items: items, resourceVersion: ResourceVersion(rawValue: revision), continueToken: token,
             remainingItemCount: token == nil ? nil : remaining)
@@ -69,6 +74,7 @@ extension ObjectCollection {
     /// Adds the token that continues at the newest version to an `expired` error.
     private func expired(_ error: ObjectStoreError, prefix: String, start: String?) -> ObjectStoreError {
         guard error.code == .expired, let start else { return error }
+
         var error = error
         error.inconsistentContinueToken =
             ContinueToken(revision: nil, start: Self.rest(of: start, after: prefix)).text

@@ -65,17 +65,20 @@ extension ObjectCollection {
             } else if preconditions != Preconditions() {
                 throw notFound(key)
             }
+
             var object = try await change(stored)
             let identity = codec.identity(of: object)
             let newKey = try store.layout.key(resource, namespace: identity.namespace, name: identity.name)
             guard newKey.hasSameBytes(as: key) else {
                 throw ObjectStoreError(.invalid, "an update may not change name or namespace", key: key)
             }
+
             if let stored {
                 codec.prepareForUpdate(&object, from: stored)
             } else {
                 codec.prepareForCreation(&object)
             }
+
             let value = try encode(object, key)
             if let known, known.value == value, timeToLive == nil { return try decode(known) }
             switch try await put(key, value, expected: known?.modRevision ?? 0, timeToLive) {
@@ -83,6 +86,7 @@ extension ObjectCollection {
             case .differs(let current, _): known = current
             }
         }
+
         throw ObjectStoreError(.conflict, "gave up: every attempt conflicted with another write", key: key)
     }
 }

@@ -7,7 +7,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
 
     /// The store that the objects are in.
     public let store: ObjectStore
-    /// The place of the objects in the store.
+    /// The resource, which determines the keys of the objects.
     public let resource: Resource
     /// The codec of the objects.
     public let codec: Codec
@@ -35,6 +35,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
             guard version > 0 else { throw .invalid("an exact version must be greater than 0") }
             revision = version.rawValue
         }
+
         let (record, current) = try await store.storage.get(
             key, isSerializable: version == .any, revision: revision)
         try check(version, storeIsAt: current)
@@ -71,9 +72,11 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
         if identity.resourceVersion != nil {
             throw ObjectStoreError(.invalid, "a new object must not have a resource version", key: key)
         }
+
         var object = object
         codec.prepareForCreation(&object)
         let value = try encode(object, key)
+
         switch try await put(key, value, expected: 0, timeToLive) {
         case .done(let revision): return try decode(key, value, revision)
         case .differs: throw ObjectStoreError(.alreadyExists, "the object exists already", key: key)
@@ -91,20 +94,23 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
     ) async throws -> Object {
         let key = try store.layout.key(resource, namespace: namespace, name: name)
         var known = try await store.storage.get(key).record
+
         for _ in 0..<Self.attemptsMax {
             guard let record = known else { throw notFound(key) }
             let object = try decode(record)
             try check(preconditions, object, key)
             try validate(object)
+
             switch try await store.storage.delete(key, expected: record.modRevision) {
             case .done(let revision): return try decode(key, record.value, revision)
             case .differs(let current, _): known = current
             }
         }
+
         throw ObjectStoreError(.conflict, "gave up: every attempt conflicted with another write", key: key)
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     func notFound(_ key: String) -> ObjectStoreError {
         ObjectStoreError(.notFound, "there is no such object", key: key)
@@ -116,6 +122,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
     ) async throws(ObjectStoreError) -> StorageClient.Outcome {
         let storage = store.storage
         guard let timeToLive else { return try await storage.put(key, value, expected: expected) }
+
         let lease = try await store.leases.lease(for: timeToLive)
         do throws(ObjectStoreError) {
             return try await storage.put(key, value, expected: expected, lease: lease)
@@ -147,6 +154,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
         guard let location = store.layout.split(key, resource) else {
             throw ObjectStoreError(.undecodable, "the key is not one of \(resource.fullName)", key: key)
         }
+
         let identity = ObjectIdentity(
             namespace: location.namespace, name: location.name, resourceVersion: ResourceVersion(rawValue: revision))
         do { return try codec.decode(value, at: identity) } catch {
@@ -158,6 +166,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
     /// Throws if the store has not reached the requested version.
     func check(_ version: ReadVersion, storeIsAt current: Int64) throws(ObjectStoreError) {
         guard case .notOlderThan(let wanted) = version, wanted.rawValue > current else { return }
+
         var error = ObjectStoreError(
             .tooLargeResourceVersion, "too large resource version: \(wanted), current: \(current)")
         error.currentResourceVersion = ResourceVersion(rawValue: current)
@@ -176,6 +185,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
             reason = "resource version in precondition: \(version), resource version of the object: "
             reason = reason.map { $0 + (identity.resourceVersion?.description ?? "none") }
         }
+
         guard let reason else { return }
         var error = ObjectStoreError(.conflict, "precondition failed: \(reason)", key: key)
         error.currentResourceVersion = identity.resourceVersion

@@ -15,7 +15,8 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// A store of objects. `remote` reaches a server; `embedded`, of `EmbeddedStore`, runs one in this process.
+/// A store of objects. `remote` connects to a server. `embedded`, from the module `EmbeddedStore`, runs a server in
+/// this process.
 ///
 /// ```swift
 /// let store = try ObjectStore.remote("https://store.example.com:2379")

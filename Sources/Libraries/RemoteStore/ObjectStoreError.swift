@@ -25,9 +25,9 @@ public struct ObjectStoreError: Error, Sendable, Hashable, CustomStringConvertib
         case exhausted
         /// Authentication failed, or the client has no permission.
         case forbidden
-        /// No endpoint answers. A failed write may have been executed.
+        /// No endpoint responds. A failed write may have been executed.
         case unavailable
-        /// The store did not answer in time. A failed write may have been executed.
+        /// The store did not respond in time. A failed write may have been executed.
         case timedOut
         /// The task was cancelled or the store was closed.
         case cancelled

@@ -104,6 +104,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
             while true {
                 if let event = pending.popFirst() { return event }
                 if Task.isCancelled { phase = .ended }
+
                 do throws(ObjectStoreError) {
                     switch phase {
                     case .initial: begin()
@@ -152,6 +153,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 if let record { pending.append(.added(try objects.decode(record))) }
                 return finishListing(current)
             }
+
             let page = try await objects.list(
                 namespace: watch.namespace, limit: Self.pageLimit, continueToken: token)
             pending = page.items.map { .added($0) }[...]
@@ -207,6 +209,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
             } catch {
                 throw ClientError(.invalidArgument, error.message)
             }
+
             request.startRevision = revision + 1
             request.prevKv = true
             request.progressNotify = true
@@ -225,13 +228,17 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 // A member without a leader cancels its watches. Another member may serve them.
                 throw ClientError(reason.contains("no leader") ? .unavailable : .failedPrecondition, reason)
             }
+
             if response.created { return }
+
+            // A response without events is a progress notification.
             if response.events.isEmpty {
                 guard response.header.revision >= revision else { return }
                 revision = response.header.revision
                 pending.append(.bookmark(ResourceVersion(rawValue: revision)))
                 return
             }
+
             var events: [Element] = []
             events.reserveCapacity(response.events.count)
             for event in response.events {
@@ -240,6 +247,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                     break
                 }
             }
+
             pending = events[...]
             revision = response.events.last?.kv.modRevision ?? revision
         }
@@ -253,6 +261,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 }
                 return .deleted(try objects.decode(key, Array(event.prevKv.value), event.kv.modRevision))
             }
+
             let object = try objects.decode(key, Array(event.kv.value), event.kv.modRevision)
             return event.kv.createRevision == event.kv.modRevision ? .added(object) : .modified(object)
         }

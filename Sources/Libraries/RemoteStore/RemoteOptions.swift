@@ -5,7 +5,7 @@ import NIOCore
 /// The settings of a remote store.
 public struct RemoteOptions: Sendable {
     /// The servers, each as `host:port`, `http://host:port`, `https://host:port` or `unix://path`. Calls go to the
-    /// first endpoint that answers, and to the next one when it fails.
+    /// first endpoint that responds, and to the next one when it fails.
     public var endpoints: [String]
     /// The prefix of all keys, like the API server's `--etcd-prefix`.
     public var prefix = "/registry"
@@ -52,6 +52,7 @@ public struct RemoteOptions: Sendable {
             parsed.append(endpoint)
         }
         guard !parsed.isEmpty else { throw .invalid("no endpoint is given") }
+
         var configuration = EtcdClient.Configuration(endpoints: parsed)
         if let tls {
             let client = TLSConfiguration.client(
@@ -60,6 +61,7 @@ public struct RemoteOptions: Sendable {
             do throws(TLSError) { try client.validate() } catch { throw .invalid(error.message) }
             configuration.tls = client
         }
+
         configuration.requestTimeout = TimeAmount(requestTimeout)
         configuration.dialTimeout = TimeAmount(connectTimeout)
         if let credentials {

@@ -1,4 +1,4 @@
-/// A resource type: the place of its objects in the store, and whether they have namespaces.
+/// A resource type: the path of its objects in the store, and whether they have namespaces.
 public struct Resource: Sendable, Hashable {
     /// The API group, empty for the core group.
     public let group: String
@@ -92,6 +92,7 @@ struct KeyLayout: Sendable, Hashable {
         if resource.isNamespaced, namespace == nil {
             throw .invalid("\(resource.fullName) \"\(name)\": a namespace is needed")
         }
+
         try Self.check(name, "name")
         return try prefix(resource, namespace: namespace) + name
     }
@@ -101,7 +102,8 @@ struct KeyLayout: Sendable, Hashable {
     func split(_ key: String, _ resource: Resource) -> (namespace: String?, name: String)? {
         let start = root + resource.path + "/"
         guard key.utf8.starts(with: start.utf8) else { return nil }
-        // As a character, a slash would merge with an accent after it.
+
+        // The key is split as bytes, because a slash and a following combining accent would form one `Character`.
         let parts = key.utf8.dropFirst(start.utf8.count)
             .split(separator: UInt8(ascii: "/"), maxSplits: 1, omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }

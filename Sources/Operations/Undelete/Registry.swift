@@ -1,14 +1,14 @@
 package import MartletPrimitives
 package import RemoteStore
 
-/// The place of an object, as its key tells it.
+/// The resource, namespace and name of an object, as parsed from its key.
 package struct ObjectLocation {
     package let resource: Resource
     let isCustom: Bool
     package let namespace: String?
     package let name: String
 
-    /// The path of a built-in resource without its group, such as `pods`; empty for a custom one.
+    /// The plural name of a built-in resource, such as `pods`; empty for a custom resource.
     var builtInName: String { isCustom ? "" : resource.name }
     var isNamespace: Bool { builtInName == "namespaces" }
     var isDefinition: Bool { builtInName == "customresourcedefinitions" }
@@ -36,10 +36,12 @@ package struct Registry {
             .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
         guard parts.count >= 2 else { return nil }
+
         let hasGroup = parts[0].utf8.contains(UInt8(ascii: "."))
         let depth = hasGroup || parts[0] == "services" ? 2 : 1
         let names = parts.dropFirst(depth)
         guard names.count == 1 || names.count == 2, let name = names.last, !name.isEmpty else { return nil }
+
         let path = parts[..<depth].joined(separator: "/")
         let known = KubernetesKinds.kind(path: path)?.resource
         let other = Resource(

@@ -14,7 +14,7 @@ package struct StoredObject {
     let form: StoredForm
     /// Nil if the value cannot be read, or if the key is not that of an object.
     let relations: ObjectRelations?
-    /// Of a key of the source: true if the target has the key.
+    /// True if this object is from the source, and the target has its key.
     var isInTarget = false
 
     init(_ record: KeyRecord, in registry: Registry) {
@@ -24,6 +24,7 @@ package struct StoredObject {
         createRevision = record.createRevision
         hasLease = record.hasLease
         location = registry.location(of: key)
+
         let bytes = record.value?.array ?? []
         form = location == nil ? .plain : StoredForm(bytes)
         relations = location == nil ? nil : ObjectRelations(bytes)

@@ -8,7 +8,7 @@ package struct UndeleteError: Error, Equatable, CustomStringConvertible {
     static func failure(_ message: String) -> UndeleteError { UndeleteError(message: message) }
 }
 
-/// `1 key`, `2 keys`.
+/// A count with its noun, such as `1 key` or `2 keys`.
 package func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 
 /// Quotes a word for a shell, if it needs that.

@@ -1,6 +1,6 @@
 import MartletDataTransfer
 
-/// Tells the caller what happens while a source is read or a plan is carried out.
+/// Tells the caller what happens while a source is read or a plan is run.
 package struct UndeleteProgress: Sendable {
     package typealias Step = @Sendable (_ name: String, _ done: Int?, _ total: Int?, _ unit: String) -> Void
 

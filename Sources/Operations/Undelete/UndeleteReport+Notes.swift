@@ -16,6 +16,7 @@ extension UndeleteReport {
     static func notes(onServices objects: [StoredObject]) -> [String] {
         let balanced = objects.filter { $0.relations?.isLoadBalancer == true }
         var notes = note("Load balancers do not come back. New ones may have other addresses", balanced)
+
         let ports = Set(objects.flatMap { $0.relations?.nodePorts ?? [] }).sorted().map(String.init)
         if !ports.isEmpty {
             notes.append(
@@ -25,7 +26,7 @@ extension UndeleteReport {
         return notes
     }
 
-    /// Returns nothing if there are no objects.
+    /// A note that ends with the objects' names; no note if there are no objects.
     private static func note(_ text: String, _ objects: [StoredObject]) -> [String] {
         objects.isEmpty ? [] : ["\(text): \(names(objects.map { $0.location?.fullName ?? "\($0.key)" }))."]
     }
@@ -49,11 +50,12 @@ extension UndeleteReport {
                 plan.opaqueSuccessors)
     }
 
-    /// The present claim may have data too, so its volume is kept as well.
+    /// The steps to get a replaced claim back. The new claim may have data too, so they retain its volume as well.
     private func note(onReplacedClaim claim: StoredObject) -> String {
         let old = claim.relations?.volume
         let oldVolume = old.flatMap { plan.live[registry.volumeKey($0)] }
         let kept = [oldVolume?.relations?.erasesData == true ? old : nil, plan.live[claim.key]?.relations?.volume]
+
         var steps = kept.compactMap { $0 }.map { "run `\(VolumeDanger.retainCommand($0))`" }
         if let old, oldVolume == nil {
             steps.insert("make sure that the deleted volume \(old) still has its data", at: 0)
@@ -63,6 +65,7 @@ extension UndeleteReport {
             "run `kubectl delete pvc \(claim.location?.name ?? "") -n \(claim.location?.namespace ?? "")`",
             "and \(repetition)",
         ]
+
         return "The claim \(claim.location?.fullName ?? "") is a new one, without the data of the deleted claim. "
             + "To get the old one back: \(steps.joined(separator: "; "))."
     }
@@ -82,12 +85,14 @@ extension UndeleteReport {
         var notes = Self.note(
             "Helm had begun to uninstall these releases, and the source has no earlier version. `helm rollback` makes "
                 + "them deployed", records.filter(\.isUninstalled))
+
         let opaque = Set(records.filter(\.isOpaque).compactMap { ReleaseRecord($0.location)?.release }).sorted()
         if !opaque.isEmpty {
             notes.append(
                 "Helm's records cannot be read here. If `helm status` shows a release as uninstalling, run "
                     + "`helm rollback` with its revision: \(Self.names(opaque)).")
         }
+
         for record in plan.objects(.exists) where !record.isUninstalled && plan.live[record.key]?.isUninstalled == true
         {
             guard let location = record.location, let release = ReleaseRecord(location)?.release else { continue }
@@ -104,11 +109,13 @@ extension UndeleteReport {
         var notes = Self.note(
             "These objects and their dependents exceed one transaction, so controllers may replace some dependents",
             objects(plan.packing.splitOwners))
+
         if !plan.awaitingOwners.isEmpty {
             notes.append(
                 "These objects get their owner references a few seconds later. If the command is interrupted, repeat it: "
                     + "\(Self.names(objects(plan.awaitingOwners).map { registry.title(of: $0.key) })).")
         }
+
         if !plan.returningOwners.isEmpty {
             notes.append(
                 "Owners come back, which the garbage collector remembers as deleted, so it may delete their dependents "
@@ -123,6 +130,7 @@ extension UndeleteReport {
         notes += Self.note(
             "Not checked, because they cannot be read here: the owners of these objects, and whether they were terminating",
             written.filter(\.isOpaque))
+
         if !scope.isPrefix, !scope.isNamespace {
             notes += Self.note("These missing objects cannot be read here, and may be dependents", plan.opaqueOthers)
         }
@@ -139,12 +147,14 @@ extension UndeleteReport {
             notes.append(
                 "\(counted(choice.earlierCount, "more key")) under the prefix had been deleted earlier.\(remedy)")
         }
+
         if scope.isContainer, choice.reason != .named {
             notes.append(
                 "Objects that were deleted before \(scope.title) are not in this plan. `martletctl deleted` lists them."
             )
         }
         if choice.mayBeginEarlier { notes.append("Deletions before the source's oldest revision are unknown.") }
+
         guard let deletion = scope.deletion else { return notes }
         if !deletion.isSeen {
             notes.append(

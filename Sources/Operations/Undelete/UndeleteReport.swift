@@ -13,11 +13,12 @@ package struct UndeleteReport {
     let doubtCount: Int
     /// A revision of the target from before the plan.
     let targetRevision: Int64
-    /// The missing keys that went with the plan's and are not in it, and the command that brings back all of them.
+    /// The missing keys of the same deletion that the plan does not cover, and the command that undoes the whole
+    /// deletion.
     package internal(set) var rest: (keys: [Bytes], command: String?)?
     /// Other deletions, shortly before or after the plan's.
     package internal(set) var neighbours: [Deletion] = []
-    /// Nil if the plan has not been carried out.
+    /// The result of the writes; nil if the plan has not been run.
     package internal(set) var writes: UndeleteWrites?
 
     package var scope: UndeleteScope { plan.selection.scope }
@@ -32,7 +33,7 @@ package struct UndeleteReport {
         plan.omissions.map { (text(of: $0.reason), $0.objects.map(\.key)) }
     }
 
-    /// Nil if the source does not show it.
+    /// The time at which the deletion began; nil if the source does not show it.
     package var deletionSeconds: Int? { if case .deletion(let seconds) = source.choice.reason { seconds } else { nil } }
 
     /// The reason why the command fails; nil if it succeeds.
@@ -44,6 +45,7 @@ package struct UndeleteReport {
             return
                 "\(scope.title) has been replaced by another object, with another UID, so the old one does not come back"
         }
+
         if !hasWork, existing.isEmpty, replaced.isEmpty {
             let keys = scope.deletion == nil ? scope.title : "keys"
             return "none of the \(keys) at revision \(source.revision) can come back"
@@ -51,6 +53,7 @@ package struct UndeleteReport {
         if !hasWork, plan.hasBlockedKeys {
             return "none of the missing keys can come back. The plan says why they are left out"
         }
+
         guard let writes else { return hasWork ? nil : incompleteness }
         if !writes.lost.isEmpty {
             let groups = Dictionary(grouping: writes.removals.filter { $0.cause != .ordinary }, by: { $0.cause })
@@ -61,6 +64,7 @@ package struct UndeleteReport {
             return "\(counted(writes.lost.count, "key")) got deleted again. \(causes.joined(separator: " ")) "
                 + "When the cause is fixed, \(repetition)"
         }
+
         if !writes.unattached.isEmpty {
             let objects = Self.names(writes.unattached.map(registry.title))
             return "these objects are back without their owner references: \(objects). To add them, \(repetition)"
@@ -68,12 +72,12 @@ package struct UndeleteReport {
         return incompleteness
     }
 
-    /// The advice that gives the same plan again, also after another deletion of its objects.
+    /// The advice on how to get the same plan again, even after another deletion of its objects.
     var repetition: String {
         "repeat the command" + (scope.deletion == nil ? " with --to-revision \(source.revision)" : "")
     }
 
-    /// The command for a deletion promises all of it.
+    /// The failure to report if the user asked to undo a whole deletion, and a part of it is not back.
     private var incompleteness: String? {
         let hasReplacedClaim = plan.objects(.replaced).contains(where: \.isClaim)
         guard scope.deletion != nil, plan.hasBlockedKeys || hasReplacedClaim || !plan.terminating.isEmpty else {
@@ -82,15 +86,17 @@ package struct UndeleteReport {
         return "a part of the deletion is not back. The plan says why, and what to do"
     }
 
-    /// The deletion that the plan's objects went with.
+    /// The deletion that removed the plan's objects.
     func deletion(in list: DeletionList) -> Deletion? {
         list.all.last { $0.number <= source.revision + 1 && $0.keys.contains(where: scope.names) }
     }
 
-    /// Notes the rest of the deletion that the plan's objects went with, and the deletions near it.
+    /// Records the keys of the same deletion that the plan does not cover, and the deletions shortly before and after
+    /// it.
     mutating func noteSurroundings(in list: DeletionList) {
         guard let own = deletion(in: list) else { return }
         neighbours = list.neighbours(of: own).filter { $0.missingKeys.contains { plan.fate(of: $0) == nil } }
+
         let keys = own.missingKeys.filter { plan.fate(of: $0) == nil }
         if !keys.isEmpty { rest = (keys, own.command(flags: source.flags)) }
     }
@@ -117,6 +123,7 @@ package struct UndeleteReport {
                 "martletctl undelete \(kind) \(location.name)"
                 + "\(location.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
         }
+
         switch reason {
         case .controlledPod: return "Pods that have a controller, which makes new ones."
         case .opaquePod:

@@ -6,9 +6,9 @@ package struct UndeleteScope {
     /// One key, or a prefix. The key of a namespace or of a definition stands for all its objects too.
     let key: Bytes
     let isPrefix: Bool
-    /// The place of the key; for a prefix, that of an object whose key begins with it.
+    /// The location of the key. For a prefix, it is the location of an imaginary object directly under the prefix.
     private let location: ObjectLocation?
-    /// Limits the prefix of all objects to those of one deletion.
+    /// If this is set, `key` is the registry's root, and the scope has only the keys of this deletion.
     private(set) var deletion: Deletion?
     private var members: Set<Bytes> = []
 
@@ -47,6 +47,7 @@ package struct UndeleteScope {
     var watchedPrefixes: [Bytes] {
         let others = isPrefix && isInRegistry ? [registry.namespaces, registry.definitions].map(Bytes.init(utf8:)) : []
         let all = [key] + (isPrefix ? others : containers)
+
         var kept: [Bytes] = []
         for prefix in all.sorted() where !kept.contains(where: { prefix.array.starts(with: $0.array) }) {
             kept.append(prefix)
@@ -60,7 +61,7 @@ package struct UndeleteScope {
         return isPrefix ? other.array.starts(with: key.array) : other == key
     }
 
-    /// True also for the objects of a namespace or a definition.
+    /// Like `names`, but also true for the objects in the scope's namespace or of its definition.
     func contains(_ other: Bytes, at location: ObjectLocation?) -> Bool {
         names(other) || isContainer && registry.containers(of: location).contains(key)
     }

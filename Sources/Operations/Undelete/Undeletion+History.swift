@@ -28,7 +28,8 @@ extension Undeletion {
 
     /// Passes on all objects as they were at a revision of the source.
     package func forEachObject(at revision: Int64, _ body: (_ key: Bytes, _ value: Bytes) throws -> Void) async throws {
-        // The scope of a prefix takes the revision as it is named. A narrow one spares the search any work.
+        // With a prefix scope, the search accepts the named revision as it is. A narrow prefix leaves it little to
+        // read.
         let scope = UndeleteScope(registry.systemNamespaceKey, isPrefix: true, in: registry)
         var failure: (any Error)?
         let (_, state) = try await source.at(revision).read(

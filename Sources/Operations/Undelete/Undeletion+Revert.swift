@@ -15,14 +15,17 @@ extension Undeletion {
         if live.values.contains(where: \.isTerminating) {
             try refuseTerminating(guarded, live: live, precaution: try await warnOfVolumes())
         }
+
         let newest = try await target.keys(withPrefix: key).revision
         let (found, state) = try await read([key, registry.systemNamespaceKey], from: source, through: newest)
         try refuseOtherCluster(
             source: found[registry.systemNamespaceKey], live: live[registry.systemNamespaceKey])
+
         let plan = try RevertPlan(old: found[key], live: current, expected: ifRevision, title: title)
         let claimKeys = [plan.old.relations?.claim.map(registry.claimKey)].compactMap { $0 }
         let claim = try await target.read(claimKeys).values.first
         try plan.refuseHarm(addresses: try await target.addresses(besides: [plan.old]), claim: claim, in: registry)
+
         let readability = try await target.readability(of: plan.isNeeded ? [plan.old] : [])
         try refuseUnreadable(readability.doubts(live: live, fault: fault), in: registry)
         return (plan, state)
@@ -39,6 +42,7 @@ extension Undeletion {
     /// Returns false if the object has been changed again. That is no failure, because controllers update its status.
     package func review(_ plan: RevertPlan, written: Int64?, settle: GoDuration) async throws -> Bool {
         guard let written else { return true }
+
         if hasAPIServer { try await target.waitForControllers(settle) }
         guard let now = try await target.read([plan.old.key])[plan.old.key], !now.isTerminating else {
             throw UndeleteError.failure(

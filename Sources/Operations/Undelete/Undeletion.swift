@@ -1,10 +1,19 @@
 // Undelete: brings deleted keys back on a running store, from its history, a snapshot or backups.
 //
-// `DeletionSearch` chooses the source's revision, `UndeleteSelection` its objects, and `UndeletePlan` the writes.
-// `DeletionLog` and `DeletionGrouping` find the deletions that belong together. None of them has I/O. No write replaces
-// an object, so a run may be interrupted and repeated.
+// Purpose: the *source* has the old versions, and the *target* is the store that gets them. `DeletionSearch` chooses
+// the source's revision, `UndeleteSelection` its objects, and `UndeletePlan` the writes. `DeletionLog` and
+// `DeletionGrouping` find the deletions that belong together. None of these five types has I/O.
+//
+// Terms: a *container* is a namespace or a CustomResourceDefinition. An object is *opaque* if its value is encrypted or
+// in an unknown format. *Live* values are the target's current ones.
 //
 // Owner thread: the task of the caller.
+//
+// Invariants:
+// - Planning writes nothing.
+// - An undelete never replaces an object, so a run may be interrupted and repeated. It creates only missing keys, and
+//   changes an existing key only to restore its owner references.
+// - A revert replaces an object only if the object has not changed since the plan.
 import MartletBackups
 import MartletClient
 package import MartletPrimitives
@@ -21,7 +30,7 @@ package struct Undeletion {
     package private(set) var source: UndeleteSource
     let target: UndeleteTarget
     let hasAPIServer: Bool
-    /// Nil without an API server.
+    /// The check for values that the API server cannot decode; nil without an API server.
     let fault: Fault?
     package var allowsUnreadable = false
     package var allowsOtherCluster = false
@@ -35,7 +44,7 @@ package struct Undeletion {
 
     package var registry: Registry { target.registry }
 
-    /// The same with another source.
+    /// A copy of this undeletion that reads from another source.
     package func reading(_ other: UndeleteSource) -> Undeletion {
         var undeletion = self
         undeletion.source = other
@@ -49,15 +58,18 @@ package struct Undeletion {
     ///   - hasWarned: True if an earlier call has named the volumes that are in danger.
     package func deletions(since seconds: Int?, hasWarned: Bool = false) async throws -> [Deletion] {
         if !hasWarned { _ = try await warnOfVolumes() }
+
         let keys = try await target.keys(withPrefix: Bytes(utf8: registry.root))
         let log = try await source.read(
             target, through: keys.revision,
             reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: keys.created)) }
         ).reader.log
+
         var deletions = DeletionList(log, live: keys.created).all.filter { deletion in
             guard let seconds, let own = deletion.seconds else { return true }
             return !Timeline.isKnown(own, toBeBefore: seconds)
         }
+
         let live = try await target.read(Set(deletions.flatMap(\.presentKeys)).sorted())
         for index in deletions.indices { deletions[index].compare(with: live) }
         return deletions.reversed()
@@ -78,15 +90,19 @@ package struct Undeletion {
             return false
         }
         if let found = reader.found { return found }
+
         return try await source.read(target, through: revision, reader: { _ in reader }).reader.found
     }
 
-    /// Plans to undo the latest deletion of a scope, or to fill it from the source's moment. Writes nothing.
+    /// Plans to undo the latest deletion of a scope, or to restore its missing keys from the moment that the user has
+    /// named. Writes nothing.
     package func plan(_ scope: UndeleteScope) async throws -> UndeleteReport {
         let precaution = try await scope.isInRegistry ? warnOfVolumes() : ""
+
         let guarded = scope.containers + (scope.isPrefix ? [] : [scope.key])
-        // The search may take a while, so this is checked before it, and again after it.
+        // The search may take a while, so terminating objects are checked for both before and after it.
         try refuseTerminating(guarded, live: try await target.read(guarded), precaution: precaution)
+
         let keys = try await target.keys(withPrefix: scope.area)
         var found: [StoredObject] = []
         let (reader, state) = try await source.read(
@@ -96,8 +112,10 @@ package struct Undeletion {
             if scope.concerns(record.key) { found.append(object(record, live: keys.created)) }
         }
         guard let state else { throw UndeleteError.failure("\(source.title) has no state of \(scope.title)") }
+
         var report = try await plan(scope, found, from: state, plannedAt: keys.revision)
         try refuseTerminating(guarded, live: report.plan.live, precaution: precaution)
+
         let list = reader.log.map { DeletionList($0, live: keys.created) }
         try await refuseWaking(report.plan, beside: list.flatMap(report.deletion(in:)), precaution: precaution)
         if let list { report.noteSurroundings(in: list) }
@@ -107,6 +125,7 @@ package struct Undeletion {
     /// Plans to undo the deletion that began with a revision. Writes nothing.
     package func plan(deletion number: Int64) async throws -> UndeleteReport {
         let precaution = try await warnOfVolumes()
+
         let root = Bytes(utf8: registry.root)
         let keys = try await target.keys(withPrefix: root)
         var found: [StoredObject] = []
@@ -114,6 +133,7 @@ package struct Undeletion {
             target, through: keys.revision, areas: [root],
             reader: { _ in LogReader(goal: .number(number), log: DeletionLog(registry, live: keys.created)) }
         ) { found.append(object($0, live: keys.created)) }
+
         let list = DeletionList(reader.log, live: keys.created, boundary: number)
         guard var state = read, let deletion = list.all.first(where: { $0.number == number }) else {
             throw UndeleteError.failure(
@@ -121,18 +141,24 @@ package struct Undeletion {
                     + "lists those that do")
         }
         state.choice.reason = deletion.isSeen ? .deletion(seconds: deletion.seconds) : .unseenDeletion
+
         var report = try await plan(UndeleteScope(deletion, in: registry), found, from: state, plannedAt: keys.revision)
         try await refuseWaking(report.plan, beside: deletion, precaution: precaution)
-        // A workload that came back now would make a new claim.
+
+        // A workload that came back while its claim is terminating would create a new claim.
         let claims = report.plan.terminating.filter(\.isClaim).map(\.key)
         try refuseTerminating(claims, live: report.plan.live, precaution: precaution)
+
         report.neighbours = list.neighbours(of: deletion)
         return report
     }
 
+    /// Writes the report's plan, and records the result in the report.
+    ///
     /// - Parameter settle: The time that the controllers get before the keys are read again.
     package func execute(_ report: inout UndeleteReport, settle: GoDuration) async throws {
         guard report.hasWork else { return }
+
         var writes = UndeleteWrites()
         try await writes.execute(report.plan.transactions, on: target, plannedAt: report.targetRevision)
         try await writes.attachOwners(of: report.plan, on: target, after: settle)
@@ -140,10 +166,12 @@ package struct Undeletion {
         report.writes = writes
     }
 
-    /// Drops the value if no plan can need it.
+    /// Converts a record of the source. To save memory, drops its value if no plan can need it.
     private func object(_ record: KeyRecord, live: [Bytes: Int64]) -> StoredObject {
         var object = StoredObject(record, in: registry)
         object.isInTarget = live[record.key] != nil
+
+        // The value of a recreated key is needed to compare opaque objects, and to restore owner references.
         let isCompared =
             live[record.key] != record.createRevision
             && (object.isOpaque || object.relations?.ownerUIDs.isEmpty == false)
@@ -159,31 +187,37 @@ package struct Undeletion {
         where object.isUninstalled && !object.isInTarget && scope.contains(object.key, at: object.location) {
             objects[index] = await beforeUninstall(object, through: revision)
         }
+
         let selection = UndeleteSelection(scope, objects: objects)
         let live = try await target.read(selection.relatedKeys)
         try refuseOtherCluster(
             source: selection.index(of: registry.systemNamespaceKey).map { selection.objects[$0] },
             live: live[registry.systemNamespaceKey])
+
         let missing = selection.chosen.map { selection.objects[$0] }.filter { live[$0.key] == nil }
         let circumstances = UndeletePlan.TargetFacts(
             addresses: try await target.addresses(besides: missing), hasGarbageCollector: hasAPIServer,
             allowsUnreadable: allowsUnreadable)
         let plan = UndeletePlan(selection, live: live, limits: target.limits, circumstances: circumstances)
+
         let written = plan.objects(.comesBack)
         if let changed = written.first(where: \.isInTarget) {
             throw UndeleteError.failure(
                 "\(registry.title(of: changed.key)) was deleted just now: run the command again")
         }
+
         let doubts = try await target.readability(of: written).doubts(live: live, fault: fault)
         try refuseUnreadable(doubts, in: registry)
         return UndeleteReport(source: state, plan: plan, doubtCount: doubts.count, targetRevision: revision)
     }
 
-    /// Helm marks its record before it deletes anything, and cannot upgrade a release with that mark. Returns the record
-    /// as it is if the source has no version from before the mark.
+    /// The version of a Helm release record from before `helm uninstall`; the record itself if the source has none.
+    ///
+    /// Helm marks the record as "uninstalling" before it deletes anything, and cannot upgrade a release with that mark.
     private func beforeUninstall(_ record: StoredObject, through newest: Int64) async -> StoredObject {
-        // A release that was uninstalled on purpose, with its history kept, stays so.
+        // A release that was uninstalled on purpose, with its history kept, stays uninstalled.
         guard record.relations?.helmStatus == "uninstalling" else { return record }
+
         var version = record
         while version.isUninstalled, version.revision > version.createRevision {
             let earlier = try? await read([record.key], from: source.at(version.revision - 1), through: newest)
@@ -193,11 +227,11 @@ package struct Undeletion {
         return version
     }
 
-    /// The values that some keys had at a source's moment, which must be named.
+    /// The values that some keys had at a moment. The source must name that moment by a revision or a time.
     func read(_ keys: [Bytes], from source: UndeleteSource, through newest: Int64) async throws -> (
         objects: [Bytes: StoredObject], state: SourceState
     ) {
-        // The scope of a prefix takes the moment as it is named, and looks for no deletion.
+        // With a prefix scope, the search accepts the named moment as it is, and looks for no deletion.
         let scope = UndeleteScope(keys[0], isPrefix: true, in: registry)
         var found: [Bytes: StoredObject] = [:]
         let (_, state) = try await source.read(
@@ -205,12 +239,13 @@ package struct Undeletion {
         ) { record in
             if keys.contains(record.key) { found[record.key] = StoredObject(record, in: registry) }
         }
+
         guard let state else { throw UndeleteError.failure("\(source.title) lacks that moment") }
         return (found, state)
     }
 
-    /// Names the volumes that are about to be erased. That comes before all else, because a search takes time. Returns
-    /// the words that must precede the advice to wait.
+    /// Warns of the volumes that are about to be erased. Callers do this first, because a search takes time. Returns
+    /// the precaution that must precede any advice to wait for a deletion.
     func warnOfVolumes() async throws -> String {
         let danger = try await volumeDanger()
         let warning = danger.warning(live: try await target.read(danger.relatedKeys))
@@ -226,7 +261,7 @@ package struct Undeletion {
                 return true
             }
         } catch let error as ClientError where error.code == .permissionDenied {
-            // The user's role covers only some objects.
+            // The user's role covers only some objects, so the command continues without the warning.
         }
         return danger
     }
@@ -237,6 +272,7 @@ package struct Undeletion {
         for object in plan.terminating { live[object.key] = plan.live[object.key] }
         let pending = PendingFinalizers(among: live.values)
         guard !pending.objects.isEmpty else { return }
+
         let danger = try await volumeDanger()
         let more = danger.precautionForDependents(live: try await target.read(danger.relatedKeys))
         if let refusal = pending.refusal(of: plan, precaution: precaution + more) { throw refusal }
@@ -261,6 +297,7 @@ package struct Undeletion {
 
     func refuseUnreadable(_ doubts: [(key: Bytes, reason: String)], in registry: Registry) throws(UndeleteError) {
         guard !allowsUnreadable, !doubts.isEmpty else { return }
+
         let examples = doubts.prefix(Self.namedObjectsMax).map { "\(registry.title(of: $0.key)) \($0.reason)" }
         throw .failure(
             "the API server may be unable to read \(counted(doubts.count, "object")), and one such object breaks "

@@ -53,7 +53,7 @@ package struct OptionNames: Sendable {
 
     package init() {}
 
-    /// The reason why a store with an API server is left alone.
+    /// The message that refuses a direct write to a store that an API server uses.
     func refusal(of verb: String) -> String {
         "a Kubernetes API server uses this store: use `kubectl \(verb)`. "
             + "\(bypass) writes here anyway, without its validation, admission and encryption"

@@ -1,20 +1,24 @@
-/// What the definitions of the input mean for stored objects that the input lacks.
+/// Handles the stored objects that are not in the input, but whose CustomResourceDefinition is.
 extension ApplyPlan {
-    /// Moves the objects whose place was guessed wrongly, and warns of those whose version is gone. It does so also for
-    /// an unchanged definition, which completes an interrupted run.
+    /// Plans a move for each object that is not at the key which its definition demands, and warns of objects whose
+    /// version a definition has dropped. Objects also move if their definition is unchanged, so that a rerun completes
+    /// an interrupted apply.
     mutating func followDefinitions(sparing deletions: [Step]) async throws(ObjectStoreError) {
         var handled = Set((steps + deletions).flatMap { [$0.change.key, $0.change.previousKey].compactMap { $0 } })
         for step in steps where step.change.resource == KindDefinition.resource {
             guard let manifest = step.index.map({ manifests[$0] }), let definition = KindDefinition(manifest.object)
             else { continue }
+
             let resource = definition.kind.resource
-            // A definition that claims the place of a built-in kind must not rearrange its objects.
+            // A definition that claims the storage path of a built-in kind must not move that kind's objects.
             guard resource.group.contains("."), KubernetesKinds.kind(path: resource.path) == nil else { continue }
+
             for location in try await store.misplacedObjects(of: definition.kind) where !handled.contains(location.key)
             {
                 guard let live = try await store.storage.get(location.key).record,
                     live.object?.kind == definition.kind.name
                 else { continue }
+
                 let namespace = resource.isNamespaced ? location.namespace ?? options.namespace ?? "default" : nil
                 let key = try store.key(resource, namespace: namespace, name: location.name)
                 let isTaken: Bool
@@ -29,12 +33,14 @@ extension ApplyPlan {
                     refuseMove(of: live, to: key, rival: rival ?? key)
                     continue
                 }
+
                 handled.formUnion([key, location.key])
                 let change = ObjectChange(
                     action: .moved, kind: definition.kind.name, resource: resource, namespace: namespace,
                     name: location.name, key: key, previousKey: location.key)
                 if let move = Self.move(live, change) { steps.append(move) }
             }
+
             if step.live?.object.flatMap(KindDefinition.init)?.versions != definition.versions {
                 do throws(ObjectStoreError) {
                     try await checkVersions(definition, manifest, skipping: Set((steps + deletions).map(\.change.key)))
@@ -57,7 +63,9 @@ extension ApplyPlan {
         return Step(change: change, index: nil, live: live, value: object.fields.bytes)
     }
 
-    /// - Parameter rival: the key of the object that has the place, or that moves there too.
+    /// Refuses a move because two objects would have the same key.
+    ///
+    /// - Parameter rival: the current key of the other object, which is at `key` already or moves there too.
     mutating func refuseMove(of live: StorageClient.Record, to key: String, rival: String) {
         let reason = rival == key ? "that key exists" : "\(rival) belongs there too"
         refusals.append(
@@ -65,6 +73,7 @@ extension ApplyPlan {
                 + "of them, for example with: martletctl del \(live.key)")
     }
 
+    /// Warns of stored objects whose kind or version the definition lacks.
     private mutating func checkVersions(
         _ definition: KindDefinition, _ manifest: ManifestObject, skipping planned: Set<String>
     ) async throws(ObjectStoreError) {
@@ -75,6 +84,7 @@ extension ApplyPlan {
                 keys.append(record.key)
             }
         }
+
         guard let first = keys.first else { return }
         let message =
             "\(first)\(keys.count > 1 ? " and \(keys.count - 1) more" : ""): stored with a version or kind that the "

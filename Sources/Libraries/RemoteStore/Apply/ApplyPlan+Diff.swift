@@ -1,8 +1,9 @@
 extension ApplyPlan {
-    /// The changes of one object as a unified diff of YAML; nil if only the record of its manifest changes, or nothing.
+    /// The changes of one object as a unified diff of YAML; nil if nothing but its last-applied annotation changes.
     func difference(_ step: Step) -> String? {
         let change = step.change
         guard change.action != .unchanged else { return nil }
+
         let stored = step.live?.object.map(LastApplied.removed)
         var result = step.value.flatMap { try? JSONValue(parsing: $0).object }
             .map { LastApplied.removed(from: Unstructured(fields: $0)) }
@@ -12,14 +13,17 @@ extension ApplyPlan {
             result?.creationTimestamp = nil
         }
         guard change.action != .configured || stored != result else { return nil }
+
         let hides = hidesValues(of: [stored, result].compactMap { $0 }, in: change.resource)
         func text(_ object: Unstructured?, against other: Unstructured?, note: String) -> String {
             guard let fields = object?.fields else { return "" }
             return YAMLWriter.text(of: hides ? SecretMask.masked(fields, against: other?.fields, note: note) : fields)
         }
+
         let (before, after) = (
             text(stored, against: result, note: "before"), text(result, against: stored, note: "after")
         )
+
         let source = step.index.map { manifests[$0].file } ?? (change.action == .pruned ? "/dev/null" : "stored")
         let remark = change.action == .moved ? " (moved to \(change.key))" : change.action == .pruned ? " (pruned)" : ""
         let headings = ["--- stored \(change.previousKey ?? change.key)", "+++ \(source) \(change.title)\(remark)"]

@@ -9,6 +9,7 @@ extension ApplyPlan {
         mutating func add(_ key: String, root: String) {
             let parts = ObjectPlacement.parts(of: key, root: root)
             guard parts.count > 2 else { return }
+
             paths.insert("\(parts[0])/\(parts[1])")
             if parts.count > 3 || !parts[0].contains(".") { namespaces.insert(parts[parts.count - 2]) }
         }
@@ -18,6 +19,7 @@ extension ApplyPlan {
             let change = step.change
             guard change.isOfContainer else { return false }
             guard change.resource == KindDefinition.resource else { return namespaces.contains(change.name) }
+
             let kind = step.live?.object.flatMap(KindDefinition.init)?.kind
             return [kind?.resource, kind?.guess, KindResolver.parse(change.name)]
                 .contains { $0.map { paths.contains($0.path) } ?? false }
@@ -83,10 +85,12 @@ extension ApplyPlan {
         return deletions.filter { step in step.change.namespace.flatMap { siblings[$0] } == nil }
     }
 
-    /// Keeps the objects that a manifest with a misspelt group or kind probably means, and warns of them.
+    /// Drops the deletions of objects that a manifest with a misspelt group or kind probably refers to, with a warning
+    /// for each.
     private mutating func withoutNamesakes(_ deletions: [Step]) -> [Step] {
         let unknown = steps.filter { $0.index.map { !resolver.kind(of: manifests[$0].object).isKnown } ?? false }
         let byName = Dictionary(grouping: unknown.map(\.change), by: \.name)
+
         var remaining: [Step] = []
         for step in deletions {
             let old = step.change
@@ -97,6 +101,7 @@ extension ApplyPlan {
                     || group == old.resource.group && KubernetesKinds.groups.contains(group)
                 return isSameKind && (new.namespace == old.namespace || new.namespace == nil || old.namespace == nil)
             }
+
             guard let namesake else {
                 remaining.append(step)
                 continue
@@ -115,6 +120,7 @@ extension ApplyPlan {
             LastApplied.isRecorded(in: header),
             let location = ObjectPlacement(key: record.key, header: header, root: store.root)
         else { return nil }
+
         let change = ObjectChange(
             action: .pruned, kind: header.kind, resource: location.resource, namespace: location.namespace,
             name: location.name,
@@ -125,11 +131,14 @@ extension ApplyPlan {
     /// Adds the deletions. Namespaces and definitions come last, and only if the plan leaves them without objects.
     mutating func add(_ deletions: [Step]) async throws(ObjectStoreError) {
         for step in deletions where !step.change.isOfContainer { addGuarded(step) }
+
         let containers = deletions.filter(\.change.isOfContainer)
         guard !containers.isEmpty else { return }
+
         let vacated = steps.compactMap { $0.change.action == .pruned ? $0.change.key : $0.change.previousKey }
         var occupancy = try await occupancy(without: Set(vacated))
         for step in steps where step.value != nil { occupancy.add(step.change.key, root: store.root) }
+
         for step in containers {
             if occupancy.spares(step) { warnings.append(Self.sparing(step)) } else { addGuarded(step) }
         }
@@ -145,7 +154,7 @@ extension ApplyPlan {
 
     static func sparing(_ step: Step) -> String { "\(step.change.title) is not pruned, because it still has objects" }
 
-    /// Why the guards of `delete` keep the object; nil if they do not.
+    /// The reason why `DeletionGuard` forbids the deletion; nil if it allows it.
     func objection(to step: Step) -> String? {
         var guards = DeletionGuard()
         guards.allowsProtobuf = options.prune?.allowsProtobuf == true || options.bypassesAPIServer

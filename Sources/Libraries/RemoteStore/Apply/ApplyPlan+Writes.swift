@@ -13,7 +13,8 @@ extension ApplyPlan {
         var occupancy: Occupancy?
         for step in steps {
             if step.change.action == .pruned, step.change.isOfContainer {
-                // Objects may have been created since the plan, or have lost their label and stayed.
+                // Since the plan was computed, objects may have been created, or may have lost their label and escaped
+                // pruning.
                 if occupancy == nil { occupancy = try await self.occupancy() }
                 if occupancy?.spares(step) == true {
                     report(.warning(Self.sparing(step)))
@@ -34,6 +35,7 @@ extension ApplyPlan {
     /// Writes all steps in one transaction. Returns false if any of their objects has changed since the plan.
     func writeAtomically() async throws -> Bool {
         if changesNothing { return true }
+
         do throws(ClientError) { return try await store.storage.client.txn(Self.request(for: steps)).succeeded } catch {
             guard error.message.contains("too many operations") || error.message.contains("too large") else {
                 throw ObjectStoreError(error)
@@ -61,22 +63,26 @@ extension ApplyPlan {
             compare.modRevision = revision
             request.compare.append(compare)
         }
+
         for step in steps {
             let change = step.change
             expect(change.previousKey ?? change.key, step.live?.modRevision ?? 0)
             if change.action == .moved { expect(change.key, 0) }
+
             if let value = step.value {
                 var put = Etcdserverpb_RequestOp()
                 put.requestPut.key = Data(change.key.utf8)
                 put.requestPut.value = Data(value)
                 request.success.append(put)
             }
+
             if let key = change.action == .pruned ? change.key : change.previousKey {
                 var deletion = Etcdserverpb_RequestOp()
                 deletion.requestDeleteRange.key = Data(key.utf8)
                 request.success.append(deletion)
             }
         }
+
         guard let only = steps.first, request.compare.count == 1, let operation = request.success.first else {
             return request
         }
@@ -93,11 +99,13 @@ extension ApplyPlan {
             } catch {
                 throw ObjectStoreError(error, key: step.change.key)
             }
+
             let next = try await renewed(step)
             guard refusals.isEmpty else { throw ManifestError(.refused, refusals) }
             guard let next else { return nil }
             step = next
         }
+
         throw ManifestError.refused("\(first.change.title): \(Self.contention)")
     }
 
@@ -105,11 +113,13 @@ extension ApplyPlan {
     private mutating func renewed(_ old: Step) async throws(ObjectStoreError) -> Step? {
         let change = old.change
         var live = try await store.storage.get(change.key).record
+
         if change.action == .pruned {
             guard let next = live.flatMap(deletion(of:)) else { return nil }
             if let objection = objection(to: next) { refusals.append(objection) }
             return next
         }
+
         if let previousKey = change.previousKey, let source = try await store.storage.get(previousKey).record {
             guard live == nil else {
                 refuseMove(of: source, to: change.key, rival: change.key)
@@ -118,6 +128,7 @@ extension ApplyPlan {
             if old.index == nil { return Self.move(source, change) }
             live = source
         }
+
         guard let index = old.index else { return nil }
         return step(index, change.resource, change.key, live)
     }

@@ -22,7 +22,7 @@ struct ApplyPlan: Sendable {
     let store: ObjectStore
     let manifests: [ManifestObject]
     let options: ApplyOptions
-    /// True for a diff, which shows the changes that need an option too.
+    /// True for a diff. A diff also shows the changes that an apply would refuse without an option that forces them.
     let isPreview: Bool
     let resolver: KindResolver
 
@@ -43,12 +43,14 @@ struct ApplyPlan: Sendable {
         manifests = input.entries
         warnings = input.warnings
         resolver = try await KindResolver(for: input.objects, in: store, resource: options.resource)
+
         if options.prune?.selector.isEmpty == true {
             refusals.append("an empty selector would prune all objects that were ever applied")
             return
         }
         try await addManifests()
         guard refusals.isEmpty else { return }
+
         let deletions = try await deletions()
         try await followDefinitions(sparing: deletions)
         try await add(deletions)
@@ -57,6 +59,7 @@ struct ApplyPlan: Sendable {
         if changesNothing { warnings = warnings.filter { !missingDefinitionWarnings.contains($0) } }
     }
 
+    /// Adds a step for each object of the input, or a refusal if the object cannot be applied.
     private mutating func addManifests() async throws(ObjectStoreError) {
         var batches: [String: Batch] = [:]
         var seen: [[UInt8]: Int] = [:]
@@ -64,6 +67,7 @@ struct ApplyPlan: Sendable {
         var moving: Set<String> = []
         // The kind of the objects at each path that no definition describes.
         var owners = Dictionary(resolver.stored.map { ($0.resource.path, $0.name) }) { first, _ in first }
+
         for (index, manifest) in manifests.enumerated() {
             let apiVersion = manifest.object.apiVersion
             let type = "\(apiVersion) \(manifest.object.kind)"
@@ -73,6 +77,7 @@ struct ApplyPlan: Sendable {
                 batches[type] = Batch(kind: kind, remark: remark, firstIndex: index)
             }
             batches[type]?.count += 1
+
             guard let batch = batches[type], let (object, key) = check(manifest, batch) else { continue }
             let resource = batch.kind.resource
             if let first = seen[Array(key.utf8)] {
@@ -82,7 +87,9 @@ struct ApplyPlan: Sendable {
                 continue
             }
             seen[Array(key.utf8)] = index
+
             var live = try await store.storage.get(key).record
+            // An object that was stored before its definition may have another key, from which it must move.
             if batch.kind.source == .defined {
                 for location in try await misplaced.find(batch.kind, name: object.name, namespace: object.namespace)
                 where moving.insert(location.key).inserted {
@@ -92,8 +99,10 @@ struct ApplyPlan: Sendable {
                     if let live { refuseMove(of: record, to: key, rival: live.key) } else { live = record }
                 }
             }
+
             if !batch.kind.isKnown, live == nil {
-                // A kind without a definition is found by the first object of its directory.
+                // The kind of a path without a definition is read from its first object, so two kinds cannot share a
+                // path.
                 let owner = owners[resource.path] ?? object.kind
                 owners[resource.path] = owner
                 guard owner.isEmpty || owner.lowercased() == object.kind.lowercased() else {
@@ -102,8 +111,10 @@ struct ApplyPlan: Sendable {
                     continue
                 }
             }
+
             if let step = step(index, resource, key, live) { steps.append(step) }
         }
+
         for batch in batches.values.sorted(by: { $0.firstIndex < $1.firstIndex }) {
             guard let remark = batch.remark, !remark.isRefusal else { continue }
             let count = batch.count > 1 ? " (\(batch.count) objects)" : ""
@@ -113,13 +124,14 @@ struct ApplyPlan: Sendable {
         }
     }
 
-    /// Notes the problems that need no stored object. Returns the object with its namespace, and its key; nil if it has
-    /// no place.
+    /// Records the problems that are visible without the stored object. Returns the object with its namespace, and its
+    /// key; nil if the kind, the namespace or the name is refused.
     private mutating func check(_ manifest: ManifestObject, _ batch: Batch) -> (object: Unstructured, key: String)? {
         if let remark = batch.remark, remark.isRefusal {
             refusals.append(manifest.problem(remark.field, remark.message))
             return nil
         }
+
         let resource = batch.kind.resource
         let object = placed(manifest.object, in: resource)
         if let own = object.namespace, let wanted = options.namespace, own != wanted {
@@ -127,10 +139,12 @@ struct ApplyPlan: Sendable {
             refusals.append(manifest.problem("metadata.namespace", message))
             return nil
         }
+
         refusals += FieldTypes.problems(of: object.fields, in: resource).map { manifest.problem($0.field, $0.message) }
         if resource == KindDefinition.resource, let remark = KindDefinition.remark(on: object) {
             warnings.append(manifest.problem(remark.field, remark.message))
         }
+
         do throws(ObjectStoreError) {
             return (object, try store.key(resource, namespace: object.namespace, name: object.name))
         } catch {
@@ -151,6 +165,7 @@ struct ApplyPlan: Sendable {
         let manifest = manifests[index]
         var wanted = placed(manifest.object, in: resource)
         Self.removeServerFields(&wanted)
+
         var stored: Unstructured?
         var result: Unstructured
         if let live {
@@ -164,12 +179,14 @@ struct ApplyPlan: Sendable {
             result = Unstructured(fields: wanted.fields.withoutNulls.object ?? [:])
             result.prepareForCreation()
         }
+
         if !LastApplied.record(wanted.fields, in: &result) {
             let message =
                 "have \(LastApplied.annotationBytes(of: result)) bytes. An API server refuses every change of an "
                 + "object with more than \(LastApplied.annotationBytesMax)"
             warnings.append(manifest.problem("metadata.annotations", message))
         }
+
         let previousKey = live.flatMap { $0.key.hasSameBytes(as: key) ? nil : $0.key }
         let action: ObjectChange.Action =
             live == nil ? .created : previousKey != nil ? .moved : result == stored ? .unchanged : .configured
@@ -188,6 +205,7 @@ struct ApplyPlan: Sendable {
             refusals.append(manifest.problem("", "\(live.key) is stored \(form): apply does not change it"))
             return nil
         }
+
         func type(_ object: Unstructured) -> String {
             "\(Resource.group(ofAPIVersion: object.apiVersion))/\(object.kind.lowercased())"
         }
@@ -198,10 +216,12 @@ struct ApplyPlan: Sendable {
             refusals.append(manifest.problem("kind", message))
             return nil
         }
+
         if let uid = manifest.object.uid, uid != stored.uid {
             refusals.append(manifest.problem("metadata.uid", "the stored object has the uid \(stored.uid ?? "?")"))
             return nil
         }
+
         if let version = manifest.object.resourceVersion, version.rawValue != live.modRevision {
             refusals.append(
                 manifest.problem(
@@ -209,10 +229,11 @@ struct ApplyPlan: Sendable {
                     "the stored object has version \(live.modRevision): get it again, and repeat your change"))
             return nil
         }
+
         return stored
     }
 
-    /// The merged object, without a record of its manifest; nil after a conflict.
+    /// The merged object, without a last-applied annotation; nil after a conflict.
     private mutating func merge(
         _ manifest: ManifestObject, _ wanted: Unstructured, into stored: Unstructured, _ resource: Resource
     ) -> Unstructured? {
@@ -223,6 +244,7 @@ struct ApplyPlan: Sendable {
                 + "Fields that the manifest has dropped may stay"
             warnings.append(manifest.problem("", "\(resource.title(kind: wanted.kind, name: wanted.name)) \(message)"))
         }
+
         let merge = ThreeWayMerge(
             last: last?.value, wanted: wanted.fields, live: LastApplied.removed(from: stored).fields,
             mergesLists: KubernetesKinds.kind(path: resource.path) != nil,
@@ -242,12 +264,14 @@ struct ApplyPlan: Sendable {
     /// Removes the fields that the store and controllers set.
     static func removeServerFields(_ object: inout Unstructured) {
         object["status"] = nil
+
         var metadata = object["metadata"]?.object ?? [:]
         let fields = [
             "uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
             "deletionGracePeriodSeconds", "managedFields", "selfLink",
         ]
         for field in fields { metadata.removeValue(forKey: field) }
+
         // Annotations with the value null must stay, because null requests their removal.
         if var annotations = metadata["annotations"]?.object {
             for key in LastApplied.annotations { annotations.removeValue(forKey: key) }

@@ -15,41 +15,43 @@ package enum LastApplied {
         object.annotations.reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count }
     }
 
-    /// The object without the record of its manifest.
+    /// The object without its last-applied annotations.
     static func removed(from object: Unstructured) -> Unstructured {
         var object = object
         object.annotations = object.annotations.filter { !annotations.contains($0.key) }
         return object
     }
 
-    /// Records the manifest in an object that has no such record. Returns false if the annotations are too large even
-    /// with an outline.
+    /// Records the manifest in an object that has no last-applied annotation. Returns false if the object's annotations
+    /// are too large even with an outline instead of a copy.
     static func record(_ manifest: JSONValue, in object: inout Unstructured) -> Bool {
         let used = annotationBytes(of: object)
         let room = annotationBytesMax - reserveBytes - used
+
         let copy = manifest.bytes + [0x0a]
         var (key, bytes) = (annotation, copy)
         if key.utf8.count + bytes.count > room {
-            // With little room, an outline that loses the fields would cost more than using the reserve.
+            // If room is short, the outline may use half of the reserve, which does less harm than losing field names.
             let outline = ManifestOutline.bytes(of: manifest, bytesMax: max(room, reserveBytes / 2))
             if outline.count < copy.count { (key, bytes) = (outlineAnnotation, outline) }
         }
+
         object.annotations[key] = String(decoding: bytes, as: UTF8.self)
         return used + key.utf8.count + bytes.count <= annotationBytesMax
     }
 
-    /// The last manifest of a stored object; nil if it has no record. `isComplete` is false if an outline has lost the
+    /// The last manifest of a stored object; nil if none is recorded. `isComplete` is false if an outline has lost the
     /// names of some fields.
     static func manifest(of stored: Unstructured, wanted: JSONValue) -> (value: JSONValue, isComplete: Bool)? {
         let annotations = stored.annotations
-        // kubectl and earlier releases renew only the copy, so it is the newer one if both exist.
+        // kubectl and earlier releases update only the copy. If both annotations exist, the copy is therefore newer.
         if let copy = parse(annotations[annotation]) { return (copy, true) }
         guard let outline = parse(annotations[outlineAnnotation]) else { return nil }
         return ManifestOutline.restore(outline, from: [removed(from: stored).fields, wanted])
     }
 
     /// True if the object was applied. Some controllers copy an object's annotations to the objects that they create,
-    /// so the record must be of the object's own kind.
+    /// so the recorded manifest must be of the object's own kind.
     static func isRecorded(in header: ObjectHeader) -> Bool {
         if let copy = header.annotations[annotation] {
             return (parse(copy)?["kind"]?.string ?? header.kind) == header.kind
@@ -61,6 +63,7 @@ package enum LastApplied {
     static func move(_ object: inout Unstructured, to namespace: String?) {
         object.namespace = namespace
         guard let fields = parse(object.annotations[annotation])?.object else { return }
+
         var manifest = Unstructured(fields: fields)
         manifest.namespace = namespace
         object.annotations[annotation] = String(decoding: manifest.fields.bytes, as: UTF8.self) + "\n"

@@ -3,9 +3,9 @@ import MartletTransportSecurity
 
 /// A manifest with digests instead of its long values.
 ///
-/// A three-way merge only asks whether a value of the last manifest equals the stored or the new one. A digest answers
-/// that too, so the merge gives the same result as with a copy. Only if the names of the fields are themselves too
-/// large do whole mappings become digests, from some depth on.
+/// A three-way merge only tests whether a value of the last manifest equals the stored or the new value. A digest is
+/// enough for that test, so the merge gives the same result as with a copy. If the field names alone are too large, all
+/// mappings below a certain depth become digests too.
 ///
 /// Stored format: `{"depth": N, "fields": OUTLINE, "kind": KIND}`. A digest is `sha256:` or, for such a mapping,
 /// `sha256-tree:`, and 24 hexadecimal digits of the hash of the value's JSON with sorted keys.
@@ -30,11 +30,14 @@ enum ManifestOutline {
         return bytes
     }
 
-    /// Replaces each digest with the value of `versions` that has it. Other digests stay, and equal no value.
+    /// Replaces each digest with the value in `versions` that has this digest. Unmatched digests stay, so the merge
+    /// sees them as different from every value.
     static func restore(_ stored: JSONValue, from versions: [JSONValue]) -> (value: JSONValue, isComplete: Bool)? {
         guard let depth = stored["depth"]?.integer, depth > 0, let fields = stored["fields"] else { return nil }
+
         var values: [String: JSONValue] = [:]
         for version in versions { _ = outline(version.withoutNulls, depth: depth, &values) }
+
         var isComplete = true
         func restored(_ value: JSONValue) -> JSONValue {
             switch value {
@@ -47,6 +50,7 @@ enum ManifestOutline {
             default: return value
             }
         }
+
         let value = restored(fields)
         return (value, isComplete)
     }
@@ -59,7 +63,7 @@ enum ManifestOutline {
     private static func outline(_ object: JSONValue, depth: Int64, _ values: inout [String: JSONValue]) -> JSONValue {
         var members = object.object ?? [:]
         for (key, value) in members {
-            // The stored metadata has fields of the store, so as a whole it would never match.
+            // The store adds fields to the metadata, so a digest of the whole metadata would never match.
             members[key] = outline(value, name: key, depth: key == "metadata" ? depths[0] : depth - 1, &values)
         }
         return .object(members)
@@ -82,6 +86,7 @@ enum ManifestOutline {
             return .array(elements.map { outline($0, name: "", depth: depth, &values) })
         default: break
         }
+
         let bytes = value.bytes
         guard bytes.count > keptBytesMax else { return value }
         let digest = mark + Array(bytes.withUnsafeBytes { Digest.sha256($0) }.prefix(12)).hex()

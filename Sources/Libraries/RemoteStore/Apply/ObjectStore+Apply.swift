@@ -14,23 +14,26 @@ extension ObjectStore {
         if !options.isDryRun, !options.bypassesAPIServer, try await hasAPIServer() {
             throw ManifestError.refused(options.names.refusal(of: "apply"))
         }
+
         var (changes, warnings) = ([ObjectChange](), [String]())
         var reported: Set<String> = []
         func report(_ event: ApplyEvent) {
             switch event {
             case .change(let change): changes.append(change)
             case .warning(let warning):
-                // An atomic apply plans again after another client's write.
+                // An atomic apply plans again after another client's write, and the new plan repeats the warnings.
                 guard reported.insert(warning).inserted else { return }
                 warnings.append(warning)
             }
             onEvent(event)
         }
+
         for _ in 0..<ApplyPlan.attemptsMax {
             var plan = try await ApplyPlan(manifests, store: self, options: options)
             for warning in plan.warnings { report(.warning(warning)) }
             if plan.refusals.isEmpty { plan.refusals = try await plan.oversizedObjects() }
             guard plan.refusals.isEmpty else { throw manifests.error(.refused, plan.refusals) }
+
             if options.isDryRun {
                 if options.isAtomic, let reason = try await plan.atomicSizeRefusal() { throw plan.doesNotFit(reason) }
             } else if options.isAtomic {
@@ -39,9 +42,11 @@ extension ObjectStore {
                 try await plan.write(report: report)
                 return ApplyReport(changes: changes, warnings: warnings)
             }
+
             for step in plan.steps { report(.change(step.change)) }
             return ApplyReport(changes: changes, warnings: warnings)
         }
+
         throw ManifestError.refused("\(options.names.atomic): \(ApplyPlan.contention)")
     }
 
@@ -53,6 +58,7 @@ extension ObjectStore {
     public func diff(_ manifests: Manifests, options: ApplyOptions = ApplyOptions()) async throws -> ManifestDiff {
         let plan = try await ApplyPlan(manifests, store: self, options: options, isPreview: true)
         guard plan.refusals.isEmpty else { throw manifests.error(.refused, plan.refusals) }
+
         var (changes, text) = ([ObjectChange](), "")
         for step in plan.steps {
             guard let difference = plan.difference(step) else { continue }

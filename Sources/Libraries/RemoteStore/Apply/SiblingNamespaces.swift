@@ -1,4 +1,7 @@
-/// Finds the namespaces that contain namesakes of an input's objects, as production does for the input of staging.
+/// Finds other namespaces that contain objects with the same resource and name as the input's objects.
+///
+/// Such a namespace may be another deployment of the same manifests, as production is for staging. An apply does not
+/// prune it unless it is forced.
 struct SiblingNamespaces {
     private let root: String
     private let namespace: String

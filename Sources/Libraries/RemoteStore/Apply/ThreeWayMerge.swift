@@ -31,6 +31,7 @@ struct ThreeWayMerge: Sendable {
         self.mergesLists = mergesLists
         isFirst = last == nil
         result = live
+
         // Nulls are never stored, so they are dropped from the last manifest. The new manifest keeps its nulls, which
         // the merge treats as removals.
         let known = last?.withoutNulls.withExactKeys
@@ -46,6 +47,7 @@ struct ThreeWayMerge: Sendable {
             return .array(merge(last: last?.array ?? [], elements, current, by: key, path: path))
         default: break
         }
+
         let wanted = wanted.withoutNulls
         if let live, live.withoutNulls != wanted, isFirst || last != live.withoutNulls {
             note(path, last, live, "the manifest wants", wanted)
@@ -69,6 +71,7 @@ struct ThreeWayMerge: Sendable {
                 result[key] = value.withoutNulls
             }
         }
+
         for (key, value) in (last ?? [:]).sorted(by: { $0.key < $1.key }) where wanted[key] == nil {
             let field = FieldPath.member(path, key)
             guard let current = live[key] else { continue }
@@ -86,6 +89,7 @@ struct ThreeWayMerge: Sendable {
             }
             return current.isEmpty ? nil : .object(current)
         }
+
         noteUnknown(path, last, live)
         return nil
     }
@@ -97,6 +101,7 @@ struct ThreeWayMerge: Sendable {
             Dictionary(list.compactMap { item in item[key].map { ($0, item) } }) { first, _ in first }
         }
         let (lastItems, wantedItems, liveItems) = (byName(last), byName(wanted), byName(live))
+
         var result: [JSONValue] = []
         for item in wanted {
             guard let name = item[key] else { continue }
@@ -108,6 +113,7 @@ struct ThreeWayMerge: Sendable {
                 result.append(item.withoutNulls)
             }
         }
+
         // Elements that other clients added are kept, after the manifest's elements. An element that the manifest has
         // dropped is removed entirely, even if other clients added fields to it. Fields that they changed are
         // conflicts.
@@ -135,6 +141,7 @@ struct ThreeWayMerge: Sendable {
         if live != .null, last != live.withoutNulls { note(field, last, live, "the manifest removes it", nil) }
     }
 
+    /// Reports a conflict for a field that another client has removed, and that the manifest still sets.
     private mutating func noteRemoved(_ field: String, _ last: JSONValue, _ wanted: JSONValue) {
         let message = "applied \(shown(last, field)), removed since, the manifest wants \(shown(wanted, field))"
         conflicts.append(Conflict(field: field, message: message))

@@ -60,7 +60,7 @@ struct ExportDirectory {
         hasStarted = try Self.createFile(marker, text, mode: 0o666)
         guard hasStarted else { throw .invalid("another export is writing into \(path)") }
 
-        // An apply would accept an empty marker.
+        // A power failure could leave an unsynced marker empty, and an apply accepts empty files.
         try syncMarker { fsync($0) }
     }
 

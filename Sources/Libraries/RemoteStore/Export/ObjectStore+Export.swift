@@ -41,7 +41,7 @@ extension ObjectStore {
     /// Writes each object as a manifest into a new or empty directory, as `martletctl resource export` does.
     ///
     /// The files are named `NAMESPACE/RESOURCE/NAME.yaml`. They lack the status and the metadata that a store assigns.
-    /// Only the owner can read those with Secrets.
+    /// Files that contain Secrets are readable only by their owner.
     ///
     /// - Throws: ``IncompleteExport`` if some objects cannot be decoded. ``ObjectStoreError`` if the store fails, with
     ///   `expired` for a compacted revision, and with `invalid` if the directory is not empty or cannot be written.

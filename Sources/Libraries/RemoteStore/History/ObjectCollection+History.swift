@@ -47,7 +47,7 @@ extension StorageClient {
         return ObjectHistory.Part(versions, in: oldest...newest)
     }
 
-    /// The oldest revision whose state can be read. Only a refused watch tells it.
+    /// The oldest revision whose state can be read. The server reports it only when it refuses a watch of an older one.
     private func oldestRevision(of key: String) async throws(ObjectStoreError) -> Int64 {
         do throws(ObjectStoreError) {
             _ = try await get(key, revision: 1)

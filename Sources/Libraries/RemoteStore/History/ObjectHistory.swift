@@ -31,7 +31,7 @@ public struct ObjectVersion: Sendable, Hashable {
 
 /// The known versions of the objects that have had one name. ``ObjectCollection/history(_:namespace:)`` reads them.
 public struct ObjectHistory: Sendable {
-    /// What one source knows: the object as it was at the first revision, and each change up to the last.
+    /// The history from one source: the object as it was at the first revision, and each change up to the last.
     package struct Part: Sendable {
         let versions: [ObjectVersion]
         let revisions: ClosedRange<Int64>
@@ -39,7 +39,8 @@ public struct ObjectHistory: Sendable {
         package init(_ versions: [ObjectVersion], in revisions: ClosedRange<Int64>) {
             self.versions = versions
 
-            // The first version may be older than the source, which proves that nothing changed in between.
+            // The first version may be older than the source's first revision. It was still current then, so the
+            // revisions in between are known to have no change.
             let start = min(revisions.lowerBound, versions.first?.resourceVersion.rawValue ?? .max)
             self.revisions = start...revisions.upperBound
         }
@@ -89,7 +90,7 @@ public struct ObjectHistory: Sendable {
             version.seconds = version.seconds ?? writer?.seconds
             versions.append(version)
 
-            // A deletion resets nothing, because `undelete` writes the old entries again.
+            // The field managers are remembered across a deletion, because `undelete` writes the old entries again.
             if version.bytes != nil { earlier = managers }
         }
     }

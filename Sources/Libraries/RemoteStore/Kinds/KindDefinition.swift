@@ -1,4 +1,4 @@
-/// What a CustomResourceDefinition says about the place and the versions of its objects.
+/// What a CustomResourceDefinition says about the storage path and the versions of its objects.
 struct KindDefinition: Sendable {
     /// The resource that holds the definitions themselves.
     static let resource = Resource(apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition")
@@ -18,10 +18,13 @@ struct KindDefinition: Sendable {
             let names = spec["names"], let name = names["kind"]?.string, let plural = names["plural"]?.string,
             !plural.isEmpty, !(group + plural).utf8.contains(UInt8(ascii: "/"))
         else { return nil }
+
         let resource = Resource(group: group, name: plural, isNamespaced: spec["scope"]?.string != "Cluster")
         kind = ObjectKind(name: name, resource: resource, source: .defined)
+
         let shortNames = (names["shortNames"]?.array ?? []).compactMap(\.string)
         self.names = Set([plural, names["singular"]?.string, name.lowercased()].compactMap { $0 } + shortNames)
+
         let versions = spec["versions"]?.array ?? []
         // Definitions of v1beta1 could name a single version.
         self.versions = versions.compactMap { $0["name"]?.string } + [spec["version"]?.string].compactMap { $0 }
@@ -36,6 +39,7 @@ struct KindDefinition: Sendable {
         guard let definition = KindDefinition(object) else {
             return .warning("spec", "has no valid group, names.kind and names.plural, \(effect)")
         }
+
         if !definition.kind.resource.group.contains(".") { return .warning("spec.group", "has no dot, \(effect)") }
         if object.name != definition.name { return .warning("metadata.name", "is not \(definition.name), \(effect)") }
         guard ["Cluster", "Namespaced"].contains(object["spec"]?["scope"]?.string ?? "") else {

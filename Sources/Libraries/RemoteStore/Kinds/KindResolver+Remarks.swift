@@ -1,5 +1,6 @@
 /// Judges an object's `apiVersion` and `kind` by what an API server would do with the stored object.
 extension KindResolver {
+    /// A warning about one field of a manifest, or a reason to refuse the manifest.
     struct Remark {
         let field: String
         let message: String
@@ -21,16 +22,18 @@ extension KindResolver {
         KubernetesKinds.all.map { String($0.resource.path.prefix { $0 != "/" }) }.filter { !$0.contains(".") }
             + ["masterleases", "peerserverleases", "ranges"])
 
-    /// Nil if an API server serves such objects.
+    /// The warning or refusal for objects of this kind and version; nil if an API server serves them.
     func remark(on kind: ObjectKind, apiVersion: String) -> Remark? {
         let group = Resource.group(ofAPIVersion: apiVersion)
         if let entry = KubernetesKinds.kind(group: group, kind: kind.name) {
             return Self.remark(on: entry, apiVersion: apiVersion)
         }
+
         let namesakes = KubernetesKinds.all.filter { $0.kind.lowercased() == kind.name.lowercased() }
         if let same = namesakes.first(where: { $0.resource.group == group }) {
             return .refusal("kind", "must be \(same.kind)")
         }
+
         let isDefined = kind.source == .defined && group.contains(".")
         let hint = namesakes.first.map {
             "\($0.kind) belongs to \($0.apiVersions.first ?? "the group \($0.resource.group)")"
@@ -38,10 +41,12 @@ extension KindResolver {
         if let hint, !isDefined, KubernetesKinds.groups.contains(group.lowercased()) {
             return .refusal("apiVersion", "\(hint), not to \(apiVersion)")
         }
+
         if let collision = collision(of: kind) { return collision }
         if let definition = definitions["\(group)/\(kind.name)"] {
             return Self.remark(on: definition, apiVersion: apiVersion)
         }
+
         let scope = kind.resource.isNamespaced ? "namespaced" : "cluster-scoped"
         let location =
             kind.source == .guessed
@@ -77,7 +82,8 @@ extension KindResolver {
         return definition.isServed ? nil : .warning("apiVersion", "the definition \(definition.name) serves no version")
     }
 
-    /// An object among those of another kind would make an API server's list of that kind fail.
+    /// Refuses a kind whose storage path belongs to other data. An object that is stored among those of another kind
+    /// would make an API server's list of that kind fail.
     private func collision(of kind: ObjectKind) -> Remark? {
         let path = kind.resource.path
         let rivals = kind.source == .defined ? [] : definitions.values.filter { $0.kind.resource.path == path }
@@ -85,6 +91,7 @@ extension KindResolver {
             if owner == kind.name { return .refusal("apiVersion", "is not of the group \(kind.resource.group)") }
             return .refusal("kind", "must be \(owner), because \(path) holds the objects of that kind")
         }
+
         let directory = String(path.prefix { $0 != "/" })
         guard Self.reservedDirectories.contains(directory) else { return nil }
         return .refusal("kind", "\(kind.name) would be stored in \(directory), which Kubernetes uses for other data")

@@ -26,10 +26,10 @@ package struct ObjectKind: Sendable, Hashable {
 }
 
 /// Finds the resource for a kind or for a name that the user typed. Searches the built-in kinds and the custom resource
-/// definitions in the manifests and the store. Falls back to the place of the kind's stored objects, and then to the
+/// definitions in the manifests and the store. Falls back to the path of the kind's stored objects, and then to the
 /// English plural of the kind.
 package struct KindResolver: Sendable {
-    /// The kinds that are not built in, with the words for them. Definitions come first.
+    /// The kinds that are not built in, with the names that users type for them. Kinds with a definition come first.
     private var custom: [(names: Set<String>, kind: ObjectKind)] = []
     /// The first definition of each kind, by `GROUP/KIND`.
     private(set) var definitions: [String: KindDefinition] = [:]
@@ -74,6 +74,7 @@ package struct KindResolver: Sendable {
         }
         if let definition = definitions["\(group)/\(name)"] { return definition.kind }
         if let override { return ObjectKind(name: name, resource: override, source: .given) }
+
         let guess = Resource(apiVersion: object.apiVersion, kind: name)
         let locations = stored.filter { $0.name == name && $0.resource.group == group }
         if let location = locations.first, !locations.contains(where: { $0.resource == guess }) { return location }
@@ -86,6 +87,7 @@ package struct KindResolver: Sendable {
         if let known = KubernetesKinds.kind(named: word) {
             return ObjectKind(name: known.kind, resource: known.resource, source: .builtIn)
         }
+
         let matching = custom.filter { KubernetesKinds.matches(word, names: $0.names, $0.kind.resource.group) }
         return (matching.first { $0.kind.resource.fullName == word.lowercased() } ?? matching.first)?.kind
     }
@@ -94,10 +96,13 @@ package struct KindResolver: Sendable {
     package mutating func kind(named word: String, in store: ObjectStore) async throws(ObjectStoreError) -> ObjectKind?
     {
         if let known = knownKind(named: word) { return known }
+
         try await learn(from: store)
         if let known = knownKind(named: word) { return known }
+
         custom += try await store.storedKinds().map { ([$0.resource.name, $0.name.lowercased()], $0) }
         if let known = knownKind(named: word) { return known }
+
         return Self.resource(spelled: word).map { ObjectKind(name: "", resource: $0, source: .given) }
     }
 
@@ -108,6 +113,7 @@ package struct KindResolver: Sendable {
     package static func parse(_ text: String) -> Resource? {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count <= 2, parts.count == 1 || ["cluster", "namespaced"].contains(parts[1]) else { return nil }
+
         let name = parts[0].prefix { $0 != "." }
         let group = parts[0].dropFirst(name.count + 1)
         guard !name.isEmpty, parts[0].allSatisfy({ $0.isASCII && ($0.isLowercase || $0.isNumber || ".-".contains($0)) })

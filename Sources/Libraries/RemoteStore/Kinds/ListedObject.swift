@@ -1,4 +1,5 @@
-/// An object that a user has asked for by its kind. It may be misplaced.
+/// An object that a user has asked for by its kind. It may be misplaced: stored at a key that an API server would not
+/// use for it.
 package struct ListedObject: Sendable {
     package let object: OpaqueObject
     /// A resource whose path and scope fit the object's key.
@@ -9,8 +10,9 @@ package struct ListedObject: Sendable {
     /// Names the misplaced objects; nil if there are none.
     package static func warning(about objects: [ListedObject], of kind: ObjectKind) -> String? {
         let keys = objects.compactMap(\.wrongKey)
-        // Without a definition, no place is the right one.
+        // A kind without a definition has no prescribed path, so its objects need no warning.
         guard let first = keys.first, kind.source != .stored else { return nil }
+
         let remedy =
             kind.source == .defined
             ? "Apply the definition again to move such objects"
@@ -39,6 +41,7 @@ extension ObjectStore {
             }
             token = page.continueToken
         } while token != nil
+
         for location in try await misplacedObjects(of: kind) {
             let isListed = namespace == nil && location.resource.path == kind.resource.path
             guard !isListed, namespace == nil || location.namespace == nil || location.namespace == namespace,
@@ -46,18 +49,20 @@ extension ObjectStore {
             else { continue }
             found.append(listed)
         }
+
         return found
     }
 
     /// The objects with these names. A misplaced one counts only if the proper key is free. Throws `notFound`.
     ///
-    /// - Parameter namespace: the one that the user has named, if any.
+    /// - Parameter namespace: the namespace that the user has named, if any.
     package func listing(
         of kind: ObjectKind, names: [String], namespace: String?
     ) async throws(ObjectStoreError) -> [ListedObject] {
         let own = kind.resource.isNamespaced ? namespace ?? "default" : nil
         var misplaced = MisplacedObjects(in: self)
         var found: [ListedObject] = []
+
         for name in names {
             do throws(ObjectStoreError) {
                 let object = try await objects(kind.resource, codec: OpaqueCodec()).get(name, namespace: own)

@@ -1,6 +1,6 @@
 import MartletClient
 
-/// The place of a stored object, whether or not an API server would look there.
+/// The location of a stored object, whether or not an API server would look for it there.
 package struct ObjectPlacement: Sendable {
     /// A resource whose path and scope fit the key.
     package let resource: Resource
@@ -10,13 +10,14 @@ package struct ObjectPlacement: Sendable {
 }
 
 extension ObjectPlacement {
-    /// Works out the place without a definition. Returns nil if the key is not that of the object which it holds, as in
-    /// another store whose prefix begins with this one.
+    /// Derives the location from the key, without a definition. Returns nil if the key does not fit the object that it
+    /// holds, for example because it belongs to another store whose prefix begins with this store's prefix.
     init?(key: String, header: ObjectHeader, root: String) {
         let parts = Self.parts(of: key, root: root)
         let names = [header.namespace, header.name].compactMap { $0 }
         let directory = parts.dropLast(names.count)
         guard 1...2 ~= directory.count, haveSameBytes(Array(parts.suffix(names.count)), names) else { return nil }
+
         let path = directory.joined(separator: "/")
         var resource = KubernetesKinds.kind(path: path)?.resource
         if resource == nil, directory.count == 1 {
@@ -25,6 +26,7 @@ extension ObjectPlacement {
         {
             resource = Resource(group: parts[0], name: parts[1], isNamespaced: true, path: path)
         }
+
         guard let resource = resource?.scoped(isNamespaced: header.namespace != nil) else { return nil }
         self.init(resource: resource, namespace: header.namespace, name: header.name, key: key)
     }
@@ -45,6 +47,7 @@ extension ObjectStore {
         var kinds: [ObjectKind] = []
         var start: [UInt8]?
         let prefix = group.isEmpty ? root : "\(root)\(group)/"
+
         for _ in 0..<Self.directoriesMax {
             let page: StorageClient.Page
             do throws(ObjectStoreError) { page = try await storage.page(prefix, from: start, limit: 1) } catch {
@@ -53,6 +56,7 @@ extension ObjectStore {
                 break
             }
             guard let record = page.records.first else { break }
+
             let parts = ObjectPlacement.parts(of: record.key, root: root)
             var path = parts.prefix(parts.count > 2 && parts[0].contains(".") ? 2 : 1).joined(separator: "/")
             if let header = ObjectHeader(record.value),
@@ -63,16 +67,19 @@ extension ObjectStore {
                     kinds.append(ObjectKind(name: header.kind, resource: resource, source: .stored))
                 }
             }
+
+            // The next read skips the other objects of this directory.
             let directory = Array((root + path + "/").utf8)
             start = record.keyBytes.starts(with: directory) ? KeyRange.prefixEnd(directory) : record.keyBytes + [0]
         }
         return kinds
     }
 
-    /// The objects of a kind that are not where its resource has them. They were applied before their definition, or
-    /// by a release that accepted a built-in kind in a wrong group.
+    /// The objects of a kind whose keys do not fit the path or the scope of its resource. They were applied before
+    /// their definition, or by a release that accepted a built-in kind in a wrong group.
     func misplacedObjects(of kind: ObjectKind) async throws(ObjectStoreError) -> [ObjectPlacement] {
         guard kind.source != .given, kind.source != .guessed else { return [] }
+
         var found: [ObjectPlacement] = []
         func location(_ key: String, in resource: Resource) -> ObjectPlacement? {
             guard let (namespace, name) = layout.split(key, resource), !name.utf8.contains(UInt8(ascii: "/")) else {
@@ -81,8 +88,10 @@ extension ObjectStore {
             return ObjectPlacement(
                 resource: resource.scoped(isNamespaced: namespace != nil), namespace: namespace, name: name, key: key)
         }
+
         do throws(ObjectStoreError) {
-            // A guess always has a namespace, so the many objects of such built-in kinds need no search.
+            // This scan finds objects with the right path and the wrong scope. A guessed resource is always namespaced,
+            // so namespaced built-in kinds, which have many objects, need no scan.
             if kind.source != .builtIn || !kind.resource.isNamespaced {
                 try await storage.forEach(root + kind.resource.path + "/", keysOnly: true) { record in
                     guard let location = location(record.key, in: kind.resource), location.resource != kind.resource
@@ -92,6 +101,7 @@ extension ObjectStore {
                     found.append(location)
                 }
             }
+
             for resource in try await guessedResources(of: kind) {
                 try await storage.forEach(root + resource.path + "/") { record in
                     guard ObjectHeader(record.value)?.kind.lowercased() == kind.name.lowercased() else { return }
@@ -118,6 +128,7 @@ extension ObjectStore {
             }
             return resources
         }
+
         let resources = KubernetesKinds.groups.sorted().map { Resource(group: $0, name: guess.name) }
             .filter { $0.path != kind.resource.path }
         let occupied = try await storage.occupied(resources.map { root + $0.path + "/" })
@@ -125,20 +136,21 @@ extension ObjectStore {
     }
 }
 
-/// Finds objects by name that are not where their resource has them. It searches each kind once.
+/// Finds objects by name whose keys do not fit their resource. It searches the store once for each kind.
 package struct MisplacedObjects {
     private let store: ObjectStore
     private var byKind: [ObjectKind: [String: [ObjectPlacement]]] = [:]
 
     package init(in store: ObjectStore) { self.store = store }
 
-    /// The misplaced objects that can be meant by this name. Those in the given namespace come first.
+    /// The misplaced objects to which this name can refer. Objects in the given namespace come first.
     mutating func find(
         _ kind: ObjectKind, name: String, namespace: String?
     ) async throws(ObjectStoreError) -> [ObjectPlacement] {
         if byKind[kind] == nil {
             byKind[kind] = Dictionary(grouping: try await store.misplacedObjects(of: kind), by: \.name)
         }
+
         let named = (byKind[kind]?[name] ?? []).filter { $0.name.hasSameBytes(as: name) }
         let others = named.filter { $0.namespace != namespace && ($0.namespace == nil || !kind.resource.isNamespaced) }
         return named.filter { $0.namespace == namespace } + others
@@ -149,9 +161,11 @@ package struct MisplacedObjects {
         _ kind: ObjectKind, name: String, namespace: String?
     ) async throws(ObjectStoreError) -> ObjectPlacement? {
         var locations = try await find(kind, name: name, namespace: namespace)
-        // A namespace that the user names tells apart the objects of a kind that should have none.
+        // Objects of a cluster-scoped kind can be misplaced in several namespaces. The user's namespace selects among
+        // them.
         if namespace != nil { locations.removeAll { $0.namespace != nil && $0.namespace != namespace } }
         guard locations.count > 1 else { return locations.first }
+
         let keys = locations.map(\.key).joined(separator: ", ")
         throw .invalid("several misplaced objects are named \(name) (\(keys)): add their namespace or their group")
     }

@@ -59,10 +59,12 @@ enum FieldTypes {
     /// The fields of a built-in kind that have the wrong type. Other kinds have no fixed types.
     static func problems(of object: JSONValue, in resource: Resource) -> [(field: String, message: String)] {
         guard let kind = KubernetesKinds.kind(group: resource.group, plural: resource.name)?.kind else { return [] }
+
         var problems: [(field: String, message: String)] = []
         if let own = object["kind"]?.string, !own.isEmpty, !own.hasSameBytes(as: kind) {
             problems.append(("kind", "must be \(kind)"))
         }
+
         check(object, ["metadata": metadata], "", &problems)
         check(object, kinds[kind] ?? [:], "", &problems)
         return problems
@@ -86,7 +88,7 @@ enum FieldTypes {
         }
     }
 
-    /// Go's decoder skips line ends.
+    /// Ignores line breaks, as the API server's base64 decoder does.
     private static func isBase64(_ text: String) -> Bool {
         Base64.standard.decode(text.utf8.filter { $0 != 0x0a && $0 != 0x0d }) != nil
     }

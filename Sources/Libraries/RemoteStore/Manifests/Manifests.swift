@@ -73,27 +73,33 @@ public struct Manifests: Sendable {
         guard bytes.count <= Self.fileBytesMax else {
             return problems.append("\(file): is longer than \(Self.fileBytesMax >> 20) MiB")
         }
+
         func line(_ failure: YAMLDocument.Failure) -> String {
             "\(file):\(failure.position.line): \(failure.field.isEmpty ? "" : failure.field + ": ")\(failure.message)"
         }
+
         var text: String
         do { text = try YAMLNode.text(decoding: bytes) } catch {
             return problems.append("\(file):\(error.position.line): \(error.message)")
         }
-        // kubectl ends the last line, so a block of text there keeps its line feed.
+        // kubectl adds a missing final line feed, so a block scalar at the end of the file ends with one.
         if text.utf8.last != 0x0a { text += "\n" }
+
         let documents: [YAMLDocument]
         do { documents = try YAMLDocument.documents(in: text) } catch { return problems.append(line(error)) }
+
         for document in documents {
             if let failure = document.missingSeparator {
                 problems.append(line(failure))
                 continue
             }
+
             warnings += document.repeatedKeys.map(line)
             guard let fields = Self.withWholeNumbers(document.value).object else {
                 problems.append("\(file):\(document.position(of: "").line): a document must be an object")
                 continue
             }
+
             for (path, object) in Self.items(of: Unstructured(fields: fields)) {
                 let entry = ManifestObject(
                     file: file, document: document, path: path, object: Self.withoutBlanks(object))
@@ -116,20 +122,23 @@ public struct Manifests: Sendable {
         }
     }
 
-    /// Templates leave fields empty, which to Kubernetes is the same as missing.
+    /// Removes an empty namespace, uid or resource version. Templates leave these fields empty, and Kubernetes treats
+    /// them as missing.
     private static func withoutBlanks(_ object: Unstructured) -> Unstructured {
         guard var metadata = object["metadata"]?.object else { return object }
+
         for field in ["namespace", "uid", "resourceVersion"] {
             if let value = metadata[field], value == .null || value == .string("") {
                 metadata.removeValue(forKey: field)
             }
         }
+
         var object = object
         object["metadata"] = .object(metadata)
         return object
     }
 
-    /// kubectl sends `1.0` and `1e3` as whole numbers.
+    /// Converts numbers such as `1.0` and `1e3` to integers, as kubectl does.
     private static func withWholeNumbers(_ value: JSONValue) -> JSONValue {
         switch value {
         case .number(let number): Int64(exactly: number).map { .integer($0) } ?? value
@@ -139,6 +148,7 @@ public struct Manifests: Sendable {
         }
     }
 
+    /// The path itself if it is a file, or else the manifest files below it, sorted by name.
     private mutating func files(_ path: String) throws(ManifestError) -> [String] {
         var isDirectory = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
@@ -154,6 +164,7 @@ public struct Manifests: Sendable {
         guard let names = try? FileManager.default.subpathsOfDirectory(atPath: directory) else {
             throw .unreadable("\(path): cannot be read")
         }
+
         var files: [String] = []
         for name in names.sorted() {
             let file = path.hasSuffix("/") ? path + name : "\(path)/\(name)"
@@ -170,6 +181,7 @@ public struct Manifests: Sendable {
                 warnings.append("\(file): is a symlink to a directory, and is not read")
             }
         }
+
         if files.isEmpty { throw error(.unreadable, ["\(path): no .yaml, .yml or .json file in the directory"]) }
         return files
     }
@@ -178,10 +190,12 @@ public struct Manifests: Sendable {
     private static func contents(_ path: String) throws(ManifestError) -> [UInt8] {
         guard let file = fopen(path, "r") else { throw .unreadable("\(path): cannot be read") }
         defer { fclose(file) }
+
         var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: 65536))
         while bytes.count <= fileBytesMax, case let count = Int(fread(&chunk, 1, 65536, file)), count > 0 {
             bytes += chunk[..<count]
         }
+
         guard ferror(file) == 0 else { throw .unreadable("\(path): cannot be read") }
         return bytes
     }

@@ -14,20 +14,24 @@ enum ObjectRules {
         if object.apiVersion.split(separator: "/", omittingEmptySubsequences: false).count > 2 {
             wrong("apiVersion", "must be VERSION or GROUP/VERSION")
         }
-        // Both become part of the key.
+
+        // The group and the kind become part of the object's key.
         for (field, text, marks) in [("apiVersion", object.apiVersion, "-./"), ("kind", object.kind, "-")] {
             if text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || marks.contains($0)) }) { continue }
             wrong(field, "\"\(text)\" may contain only ASCII letters, digits and \(marks)")
         }
+
         guard let metadata = object["metadata"]?.object else {
             wrong("metadata", "must be given, with the object's name")
             return problems
         }
+
         let isRBAC = Resource.group(ofAPIVersion: object.apiVersion) == "rbac.authorization.k8s.io"
         if let reason = reasonAgainst(name: metadata["name"], isFreeText: isRBAC) { wrong("metadata.name", reason) }
         if let namespace = metadata["namespace"], let reason = reasonAgainst(name: namespace) {
             wrong("metadata.namespace", reason)
         }
+
         for (field, isLabel) in [("labels", true), ("annotations", false)] {
             guard let value = metadata[field], value != .null else { continue }
             guard let entries = value.object else {
@@ -48,6 +52,7 @@ enum ObjectRules {
                 }
             }
         }
+
         if let version = metadata["resourceVersion"], ResourceVersion(version.string ?? "") == nil {
             wrong("metadata.resourceVersion", "must be a whole number in quotes")
         }
@@ -59,6 +64,7 @@ enum ObjectRules {
         guard let text = name.string else { return "must be a string: put it in quotes" }
         if text.isEmpty { return "must not be empty" }
         if text.utf8.count > nameBytesMax { return "is longer than \(nameBytesMax) bytes" }
+
         // Only characters that cannot be part of a key are rejected. RBAC names may also have blanks and accents.
         let isGood = text.utf8.allSatisfy { byte in
             let isPrintable = byte > 0x20 && byte < 0x7f || isFreeText && (byte == 0x20 || byte > 0x7f)

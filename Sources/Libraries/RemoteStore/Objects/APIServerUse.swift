@@ -1,6 +1,6 @@
 extension ObjectStore {
-    /// True if an API server keeps its objects under this store's prefix. A running one has a lease. Its allocated
-    /// addresses and ports stay while it is stopped.
+    /// True if an API server keeps its objects under this store's prefix. A running API server has a key in
+    /// `masterleases`. A stopped one is recognised by its allocations of service addresses and node ports.
     package func hasAPIServer() async throws(ObjectStoreError) -> Bool {
         for path in ["masterleases/", "ranges/serviceips", "ranges/servicenodeports"] {
             do throws(ObjectStoreError) {
@@ -20,11 +20,13 @@ package enum Decodability {
     package static func fault(of bytes: [UInt8], in resource: Resource) -> String? {
         guard StoredForm(bytes) == .plain else { return nil }
         if ObjectHeader.isProtobuf(bytes) { return ObjectHeader(bytes) == nil ? "is damaged protobuf" : nil }
+
         let parsed =
             bytes.first == UInt8(ascii: "{")
             ? try? JSONValue(parsing: bytes, allowsRepeats: true)
             : try? YAMLDocument.single(String(decoding: bytes, as: UTF8.self)).value
         guard let value = parsed, value.object != nil else { return "is not an object" }
+
         if KubernetesKinds.kind(group: resource.group, plural: resource.name) == nil {
             return (value["kind"]?.string ?? "").isEmpty ? "has no kind" : nil
         }

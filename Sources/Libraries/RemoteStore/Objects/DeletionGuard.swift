@@ -10,13 +10,16 @@ package struct DeletionGuard: Sendable {
     /// Why the object must stay, as the text that follows its name; nil if it may be deleted.
     package func objection(to bytes: [UInt8], in resource: Resource, names: OptionNames) -> String? {
         let isProtobuf = ObjectHeader(bytes)?.encoding == .protobuf
+
         // Whoever allows protobuf already goes past the API server.
         if isProtected, !(isProtobuf && allowsProtobuf), Decodability.fault(of: bytes, in: resource) == nil {
             return ": " + names.refusal(of: "delete")
         }
+
         if isProtobuf, !allowsProtobuf {
             return " is an API server's protobuf; use \(names.allowProtobuf) to delete it"
         }
+
         let finalizers = (try? JSONValue(parsing: bytes))?["metadata"]?["finalizers"]?.array ?? []
         guard !finalizers.isEmpty, !ignoresFinalizers else { return nil }
         let list = finalizers.compactMap(\.string).joined(separator: ", ")

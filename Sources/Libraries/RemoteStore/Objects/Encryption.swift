@@ -11,6 +11,7 @@ package struct Encryption: Sendable, CustomStringConvertible {
     /// Returns nil if the bytes are not encrypted.
     package init?(_ bytes: [UInt8]) {
         guard bytes.starts(with: Self.magic) else { return nil }
+
         let parts = bytes.prefix(Self.prefixBytesMax).dropFirst(Self.magic.count)
             .split(separator: UInt8(ascii: ":"), maxSplits: 3, omittingEmptySubsequences: false)
         let names = parts.count == 4 ? parts.prefix(3).map { String(decoding: $0, as: UTF8.self) } : ["?", "?", "?"]

@@ -1,5 +1,5 @@
-// Names and values are equal only with the same bytes; see ExactText.swift. The synthesized hashes remain valid, because
-// texts with the same bytes are equivalent, too.
+// Names and values are equal only if they have the same bytes; see ExactText.swift. The synthesized hashes remain
+// valid, because strings with the same bytes also have the same hash.
 
 extension JSONValue {
     public static func == (left: JSONValue, right: JSONValue) -> Bool {
@@ -38,6 +38,7 @@ extension ObjectMetadata {
             left.deletionGracePeriodSeconds == right.deletionGracePeriodSeconds,
             left.ownerReferences == right.ownerReferences, left.managedFields == right.managedFields
         else { return false }
+
         return haveSameBytes(left.texts, right.texts) && haveSameBytes(left.finalizers, right.finalizers)
             && left.labels.hasSameBytes(as: right.labels) && left.annotations.hasSameBytes(as: right.annotations)
     }
@@ -50,6 +51,7 @@ extension ObjectHeader {
         guard left.encoding == right.encoding, left.generation == right.generation,
             left.creationSeconds == right.creationSeconds
         else { return false }
+
         return haveSameBytes(left.texts, right.texts) && left.labels.hasSameBytes(as: right.labels)
             && left.annotations.hasSameBytes(as: right.annotations)
     }

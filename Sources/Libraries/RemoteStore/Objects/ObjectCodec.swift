@@ -10,7 +10,7 @@ public protocol ObjectCodec<Object>: Sendable {
     /// Decodes the object that is stored at `identity`, and sets its resource version to that of `identity`.
     func decode(_ bytes: [UInt8], at identity: ObjectIdentity) throws -> Object
 
-    /// The place, version and uid of an object.
+    /// The namespace, name, version and uid of an object.
     func identity(of object: Object) -> ObjectIdentity
 
     /// Fills in the fields that the store sets in a new object. The default does nothing.
@@ -40,6 +40,7 @@ public enum ObjectFormat: Sendable, Hashable {
             throw ObjectStoreError(.undecodable, "the object is \(encryption), which only an API server can read")
         }
         if case let form = StoredForm(bytes), form != .plain { throw .invalid("the object is \(form)") }
+
         let value: JSONValue
         if bytes.first == UInt8(ascii: "{") {
             value = try JSONValue(parsing: bytes)
@@ -48,6 +49,7 @@ public enum ObjectFormat: Sendable, Hashable {
                 value = try YAMLDocument.single(String(decoding: bytes, as: UTF8.self)).value
             } catch { throw .invalid(error.description) }
         }
+
         guard case .object(let fields) = value else { throw .invalid("the stored value is not an object") }
         return fields
     }
@@ -70,6 +72,7 @@ public struct TypedCodec<Object: ResourceObject>: ObjectCodec {
     public func encode(_ object: Object) throws -> [UInt8] {
         var object = object
         object.metadata.resourceVersion = nil
+
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let json = Array(try encoder.encode(object))
@@ -79,6 +82,7 @@ public struct TypedCodec<Object: ResourceObject>: ObjectCodec {
     public func decode(_ bytes: [UInt8], at identity: ObjectIdentity) throws -> Object {
         var json = bytes
         if bytes.first != UInt8(ascii: "{") { json = JSONValue.object(try ObjectFormat.parse(bytes)).bytes }
+
         var object = try JSONDecoder().decode(Object.self, from: Data(json))
         object.metadata.resourceVersion = identity.resourceVersion
         return object

@@ -2,7 +2,7 @@
 package enum ObjectEdit {
     /// Gives a PersistentVolume the reclaim policy Retain.
     case retainVolume
-    /// Removes the marks of a deletion.
+    /// Removes `deletionTimestamp` and `deletionGracePeriodSeconds`.
     case endTermination
     /// Replaces the `creationTimestamp`, if there is one. `text` is the same time in RFC 3339.
     case renewCreation(seconds: Int, text: String)
@@ -37,7 +37,10 @@ package enum ObjectEdit {
         return object
     }
 
-    /// The object is field 2 of the envelope. It has its metadata in field 1, and its specification in field 2.
+    /// Edits an API server's protobuf envelope, which has the object in field 2.
+    ///
+    /// The object's field 1 is its metadata (8 creationTimestamp, 9 deletionTimestamp, 10 deletionGracePeriodSeconds,
+    /// 13 ownerReferences). Its field 2 is its specification (5 persistentVolumeReclaimPolicy).
     private func applied(toEnvelope envelope: ArraySlice<UInt8>) -> [UInt8]? {
         switch self {
         case .retainVolume: return Self.replacing([2, 2, 5], in: envelope, with: [Array("Retain".utf8)])
@@ -65,6 +68,7 @@ package enum ObjectEdit {
             guard let changed = replacing(Array(path.dropFirst()), in: inner, with: contents) else { return nil }
             own = [changed]
         }
+
         var before: [UInt8] = []
         var after: [UInt8] = []
         let isWhole = ProtobufFields.forEach(in: message) { number, field in
@@ -73,6 +77,7 @@ package enum ObjectEdit {
             return true
         }
         guard isWhole else { return nil }
+
         for content in own { before += encoded(path[0], .bytes(content[...])) }
         return before + after
     }

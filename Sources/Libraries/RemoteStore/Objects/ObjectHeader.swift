@@ -64,6 +64,7 @@ public struct ObjectHeader: Sendable, Hashable {
             }
         }
         guard isWhole else { return false }
+
         return ProtobufFields.forEach(in: raw) { number, field in
             // Messages without metadata in field 1, such as Status, have no header fields.
             if number == 1, case .bytes(let content) = field { _ = readMetadata(content) }
@@ -109,6 +110,7 @@ public struct ObjectHeader: Sendable, Hashable {
             let hour = parts[3], let minute = parts[4], let second = parts[5], 1...12 ~= month, 1...31 ~= day,
             0...9999 ~= year, hour < 24, minute < 60, second <= 60
         else { return nil }
+
         // Years begin in March here, so that the leap day is the last day of a year.
         let shifted = month > 2 ? year : year - 1
         let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
@@ -135,6 +137,9 @@ package enum ProtobufFields {
         var rest = message
         while !rest.isEmpty {
             guard let tag = varint(&rest), tag >> 3 > 0, tag >> 3 < 1 << 29 else { return false }
+
+            // The tag's low three bits are the wire type: 0 is a varint, 1 and 5 have a fixed width, and 2 has a
+            // length.
             let field: Field
             switch tag & 7 {
             case 0:
@@ -151,6 +156,7 @@ package enum ProtobufFields {
                 rest = rest.dropFirst(Int(length))
             default: return false
             }
+
             if !body(Int(tag >> 3), field) { return true }
         }
         return true

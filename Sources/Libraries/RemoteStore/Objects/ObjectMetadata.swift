@@ -84,11 +84,13 @@ extension ObjectMetadata: Codable {
         name = try container.decodeIfPresent(String.self, forKey: .name) ?? ""
         namespace = try container.decodeIfPresent(String.self, forKey: .namespace)
         uid = try container.decodeIfPresent(String.self, forKey: .uid)
+
         // Some clients write an empty string instead of no value.
         let version = try container.decodeIfPresent(String.self, forKey: .resourceVersion)
         resourceVersion =
             version?.isEmpty ?? true
             ? nil : try container.decode(ResourceVersion.self, forKey: .resourceVersion)
+
         generation = try container.decodeIfPresent(Int64.self, forKey: .generation)
         creationTimestamp = try container.decodeIfPresent(String.self, forKey: .creationTimestamp)
         deletionTimestamp = try container.decodeIfPresent(String.self, forKey: .deletionTimestamp)
@@ -110,6 +112,7 @@ extension ObjectMetadata: Codable {
         try container.encodeIfPresent(creationTimestamp, forKey: .creationTimestamp)
         try container.encodeIfPresent(deletionTimestamp, forKey: .deletionTimestamp)
         try container.encodeIfPresent(deletionGracePeriodSeconds, forKey: .deletionGracePeriodSeconds)
+
         if !labels.isEmpty { try container.encode(labels, forKey: .labels) }
         if !annotations.isEmpty { try container.encode(annotations, forKey: .annotations) }
         if !finalizers.isEmpty { try container.encode(finalizers, forKey: .finalizers) }
@@ -118,7 +121,7 @@ extension ObjectMetadata: Codable {
     }
 }
 
-/// The identity of a stored object: place, uid and version.
+/// The identity of a stored object: namespace, name, uid and version.
 public struct ObjectIdentity: Sendable, Hashable {
     /// Nil for objects that belong to no namespace.
     public var namespace: String?

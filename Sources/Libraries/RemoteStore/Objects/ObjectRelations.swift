@@ -1,4 +1,5 @@
-/// What ties a stored object to others, and whether it is being deleted.
+/// The fields that relate a stored object to other objects, and that show whether it is being deleted. Fields that do
+/// not apply to the object's kind keep their defaults.
 ///
 /// The numbers of the protobuf fields are those of `generated.proto` in Kubernetes' `api` and `apimachinery`.
 package struct ObjectRelations: Sendable, Equatable {
@@ -12,49 +13,50 @@ package struct ObjectRelations: Sendable, Equatable {
     package var isTerminating = false
     /// The time at which the deletion was requested, in seconds since 1970.
     package var deletionSeconds: Int?
-    /// Of a terminating object: the finalizers for which it waits.
+    /// The finalizers for which a terminating object waits.
     package var finalizers: [String] = []
-    /// Of a PersistentVolume: the UID of its claim.
+    /// The UID of a PersistentVolume's claim.
     package var claimUID: String?
-    /// Of a PersistentVolume: its claim, as `NAMESPACE/NAME`.
+    /// A PersistentVolume's claim, as `NAMESPACE/NAME`.
     package var claim: String?
-    /// Of a PersistentVolume: true if its reclaim policy erases the data when the claim goes.
+    /// True for a PersistentVolume whose reclaim policy erases the data when its claim is deleted.
     package var erasesData = false
-    /// Of a PersistentVolumeClaim: the name of its volume.
+    /// The name of a PersistentVolumeClaim's volume.
     package var volume: String?
-    /// Of an IPAddress: its Service, as `NAMESPACE/NAME`.
+    /// The Service of an IPAddress, as `NAMESPACE/NAME`.
     package var service: String?
-    /// Of a Service.
+    /// A Service's node ports, including the port for health checks.
     package var nodePorts: [Int] = []
     package var clusterIPs: [String] = []
     package var isLoadBalancer = false
-    /// Of a Node.
+    /// A Node's pod address ranges, in CIDR notation.
     package var podRanges: [String] = []
-    /// Of a Job or a Pod.
+    /// True for a Job or a Pod that has succeeded or failed.
     package var isFinished = false
-    /// True if Kubernetes removes it unasked: a finished Pod, a finished Job with a time to live, or the APIService that
-    /// the API server keeps for a definition.
+    /// True if Kubernetes removes the object by itself: a finished Pod, a finished Job with a time to live, or the
+    /// APIService that the API server keeps for a definition.
     package var isDisposable = false
-    /// Of a Job or a CronJob.
+    /// True for a suspended Job or CronJob.
     package var isSuspended = false
-    /// Of a ReplicaSet.
+    /// True for a ReplicaSet with zero replicas.
     package var isScaledToZero = false
-    /// Of a Lease: the time of its last renewal, in seconds since 1970.
+    /// The time of a Lease's last renewal, in seconds since 1970.
     package var renewSeconds: Int?
-    /// Of a Secret with a token: the name of its ServiceAccount.
+    /// The name of the ServiceAccount, if the object is a Secret with its token.
     package var account: String?
     /// The Helm release that has installed the object, as `NAMESPACE/NAME`.
     package var helmRelease: String?
     /// The events at which Helm runs the object as a hook, with commas between them.
     package var helmHook: String?
-    /// Of Helm's record of a release, such as `deployed`.
+    /// The status of a Helm release record, such as `deployed`.
     package var helmStatus: String?
     /// The name that the installing tool has given to all objects of one application.
     package var application: String?
-    /// Of a CustomResourceDefinition: the names of its versions.
+    /// The names of a CustomResourceDefinition's versions.
     package var versions: [String] = []
 
-    /// The labels of Flux, of k3s' manifests, of kubectl's apply sets, and the common ones, which Argo CD uses too.
+    /// The labels that name an application, in order of preference. They come from Flux, k3s' manifests, kubectl's
+    /// apply sets, and Kubernetes' recommended labels, which Argo CD uses too.
     private static let applicationLabels = [
         "kustomize.toolkit.fluxcd.io/name", "objectset.rio.cattle.io/hash", "applyset.kubernetes.io/part-of",
         "app.kubernetes.io/instance", "app.kubernetes.io/part-of",
@@ -81,17 +83,21 @@ package struct ObjectRelations: Sendable, Equatable {
             ownerKinds.append(owner["kind"]?.string ?? "")
             if owner["controller"]?.bool == true { hasController = true }
         }
+
         if let time = metadata?["deletionTimestamp"]?.string {
             let grace = metadata?["deletionGracePeriodSeconds"]?.integer
             noteDeletion(due: ObjectHeader.seconds(parsing: time), graceSeconds: grace)
             finalizers = (metadata?["finalizers"]?.array ?? []).map { $0.string ?? "" }
         }
+
         noteMarks(label: { metadata?["labels"]?[$0]?.string }, annotation: { metadata?["annotations"]?[$0]?.string })
         if object["type"]?.string != "kubernetes.io/service-account-token" { account = nil }
+
         guard let spec = object["spec"] else { return }
         func texts(_ single: String, _ list: String) -> [String] {
             ([spec[single]?.string] + (spec[list]?.array ?? []).map(\.string)).compactMap { $0 }
         }
+
         switch (apiVersion.prefix { $0 != "/" }, object["kind"]?.string ?? "") {
         case ("v1", "PersistentVolume"):
             let reference = spec["claimRef"]
@@ -133,14 +139,18 @@ package struct ObjectRelations: Sendable, Equatable {
             ownerKinds.append(owner.text(1))
             if owner.number(6) == 1 { hasController = true }
         }
+
         if let time = metadata.all(9).first { noteDeletion(due: time.number(1), graceSeconds: metadata.number(10)) }
         if isTerminating { finalizers = metadata.all(14).map(\.string) }
+
         let labels = metadata.all(11)
         let annotations = metadata.all(12)
         noteMarks(label: { Self.entry($0, in: labels) }, annotation: { Self.entry($0, in: annotations) })
         if account != nil, envelope[2].text(3) != "kubernetes.io/service-account-token" { account = nil }
+
         let spec = envelope[2][2]
         func texts(_ single: Int, _ list: Int) -> [String] { (spec.all(single) + spec.all(list)).map(\.string) }
+
         switch (apiVersion.prefix { $0 != "/" }, envelope[1].text(2)) {
         case ("v1", "PersistentVolume"):
             noteClaim([2, 3, 4].map(spec[4].text(_:)), policy: spec.text(5))
@@ -166,7 +176,8 @@ package struct ObjectRelations: Sendable, Equatable {
         }
     }
 
-    /// The `deletionTimestamp` is the end of the grace period.
+    /// Computes when the deletion was requested. `due` is the `deletionTimestamp`, which is the end of the grace
+    /// period.
     private mutating func noteDeletion(due: Int64?, graceSeconds: Int64?) {
         isTerminating = true
         guard let due, case let seconds = due &- (graceSeconds ?? 0), 0..<1 << 36 ~= seconds else { return }
@@ -176,11 +187,13 @@ package struct ObjectRelations: Sendable, Equatable {
     private mutating func noteMarks(label: (String) -> String?, annotation: (String) -> String?) {
         account = annotation("kubernetes.io/service-account.name")
         isDisposable = label("kube-aggregator.kubernetes.io/automanaged") != nil
+
         helmHook = annotation("helm.sh/hook")
         if label("owner") == "helm" { helmStatus = label("status") }
         if let name = annotation("meta.helm.sh/release-name") {
             helmRelease = "\(annotation("meta.helm.sh/release-namespace") ?? "")/\(name)"
         }
+
         application = annotation("argocd.argoproj.io/tracking-id").map { String($0.prefix { $0 != ":" }) }
         for name in Self.applicationLabels where application == nil { application = label(name) }
     }
@@ -197,7 +210,7 @@ package struct ObjectRelations: Sendable, Equatable {
         isDisposable = isFinished
     }
 
-    /// - Parameter conditions: The types of those that are true.
+    /// - Parameter conditions: The types of the Job's conditions whose status is `True`.
     private mutating func noteJob(_ conditions: [String], expires: Bool) {
         isFinished = conditions.contains("Complete") || conditions.contains("Failed")
         isDisposable = isFinished && expires
@@ -207,7 +220,7 @@ package struct ObjectRelations: Sendable, Equatable {
         if let seconds, 0..<1 << 36 ~= seconds { renewSeconds = Int(seconds) }
     }
 
-    /// A headless Service has the address `None`.
+    /// The distinct addresses, sorted. `None`, which marks a headless Service, is not an address.
     private static func addresses(_ texts: [String]) -> [String] { Set(texts).subtracting(["", "None"]).sorted() }
 
     private static func unlessEmpty(_ text: String?) -> String? { text == "" ? nil : text }

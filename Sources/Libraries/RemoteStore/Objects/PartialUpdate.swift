@@ -69,6 +69,8 @@ enum PartialUpdate {
         let nothingMoved = hasSameLength && origins.allSatisfy { $0.key == $0.value }
         if nothingMoved { match { $0 == $1 && before[$0]["name"] == after[$1]["name"] } }
 
+        // Undeclared fields could be lost if an unmatched element was changed rather than removed, or if the view
+        // cannot tell it from an element that stays.
         let hasAdded = origins.count < after.count
         for old in removed {
             let mayHaveChanged = hasAdded && before[old] != stored[old]

@@ -104,6 +104,7 @@ public struct Unstructured: Sendable, Hashable {
     package mutating func prepareForUpdate(from stored: Unstructured) {
         uid = stored.uid ?? uid
         creationTimestamp = stored.creationTimestamp ?? creationTimestamp
+
         guard let before = stored.generation else { return }
         generation = Self.wanted(self) == Self.wanted(stored) ? before : before + 1
     }
@@ -132,8 +133,8 @@ public struct Unstructured: Sendable, Hashable {
 /// An object as its stored bytes, for programs that pass objects on without decoding them. API servers store built-in
 /// kinds as protobuf, with the prefix `k8s` and a zero byte.
 public struct OpaqueObject: Sendable, Hashable {
-    /// The object's place. If the object was read from the store, it includes the version, and the uid if the bytes
-    /// have one.
+    /// The object's namespace and name. If the object was read from the store, the identity includes its version. The
+    /// uid of the stored object is in ``header``.
     public var identity: ObjectIdentity
     /// The stored bytes.
     public var bytes: [UInt8]

@@ -20,18 +20,20 @@ package enum SecretMask {
     private static let compressedPrefixes = ["H4sI", "UEsDB"]
     private static let valueFields = ["data", "stringData"]
 
-    /// True for a Secret, also with a wrong group or a misspelt kind, and for an object that has one among its `items`.
-    /// Some operators have a custom kind of that name, without values.
+    /// True for a Secret, even with a wrong group or a misspelt kind, and for an object that has a Secret among its
+    /// `items`. A custom kind that is named Secret counts only if it has `data` or `stringData`.
     package static func applies(to object: Unstructured, in resource: Resource) -> Bool {
         resource.path == "secrets" || mayBeSecret(object)
     }
 
     static func mayBeSecret(_ object: Unstructured) -> Bool {
         if object["stringData"] != nil { return true }
+
         let isCustom = Resource.group(ofAPIVersion: object.apiVersion).contains(".")
         let hasData = object["data"] != nil
         if ["secret", "secrets"].contains(object.kind.lowercased()) { return hasData || !isCustom }
         if hasData, !isCustom, !["ConfigMap", "ControllerRevision"].contains(object.kind) { return true }
+
         return (object["items"]?.array ?? []).contains { mayBeSecret(Unstructured(fields: $0.object ?? [:])) }
     }
 
@@ -46,9 +48,11 @@ package enum SecretMask {
                 for (key, inner) in members { members[key] = mask(inner, other?[key], path: path + [key]) }
                 return .object(members)
             }
+
             guard let size = size(of: value, at: path) else { return value }
             return .string(other == nil || other == value ? "(\(size))" : "(\(size), \(note))")
         }
+
         return mask(secret, other, path: [])
     }
 
@@ -61,12 +65,14 @@ package enum SecretMask {
     static func placeholder(for value: JSONValue, at field: String) -> String? {
         let steps = field.split { $0 == "." || $0 == "[" }.map(String.init)
         guard let size = size(of: value, at: steps) else { return nil }
+
         guard let members = value.object, valueFields.contains(field) else { return "(\(size))" }
         let sizes = members.sortedMembers.map { "\($0.name) \(placeholder(for: $0.value, at: field + ".") ?? "")" }
         return "{\(sizes.joined(separator: ", "))}"
     }
 
-    /// True for a field that Kubernetes defines, and that is not secret. A wrong indentation puts values into others.
+    /// True for a field that Kubernetes defines, and that is not secret. Unknown fields are hidden, because a wrong
+    /// indentation can put secret values into them.
     private static func isOpen(_ value: JSONValue, at steps: [String]) -> Bool {
         let isScalar = value.object == nil && value.array == nil
         if steps.count == 1 { return isScalar && openFields.contains(steps[0]) }
@@ -81,6 +87,7 @@ package enum SecretMask {
         value.object?.keys.allSatisfy(ownerFields.contains) ?? false
     }
 
+    /// The size to show instead of a value; nil if the value itself may be shown.
     private static func size(of value: JSONValue, at steps: [String]) -> String? {
         // Other tools keep copies of the whole Secret in its annotations.
         if isOpen(value, at: steps), !hasCopy(value) { return nil }

@@ -42,7 +42,7 @@ package enum StoredForm: Hashable, Sendable, CustomStringConvertible {
         return isWhole ? name : nil
     }
 
-    /// API servers begin the prefixes of their own formats with `k8s`.
+    /// True for UTF-8 text that could be YAML. The prefix `k8s:` marks one of the API server's own formats instead.
     private static func isText(_ bytes: [UInt8]) -> Bool {
         !bytes.starts(with: "k8s:".utf8) && !bytes.contains { $0 < 0x20 && !"\t\n\r".utf8.contains($0) }
             && String(validating: bytes, as: UTF8.self) != nil

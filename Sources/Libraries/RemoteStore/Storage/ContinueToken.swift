@@ -24,9 +24,11 @@ struct ContinueToken: Sendable, Hashable {
             value["v"]?.string == Self.version, let revision = value["rv"]?.integer,
             let start = value["start"]?.string, !start.isEmpty
         else { throw bad }
+
         // A key outside of the prefix would give access to other objects.
         if start.split(separator: "/", omittingEmptySubsequences: false).contains(where: { $0 == ".." }) { throw bad }
         guard revision > 0 || revision == -1 else { throw bad }
+
         self.revision = revision > 0 ? revision : nil
         self.start = start
     }

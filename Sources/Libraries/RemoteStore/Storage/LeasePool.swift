@@ -24,14 +24,19 @@ actor LeasePool {
         let (seconds, attoseconds) = timeToLive.components
         let ttl = seconds + (attoseconds > 0 ? 1 : 0)
         guard ttl > 0 else { throw .invalid("a time to live must be positive") }
+
         if var lease = leases[ttl], lease.objects < Self.objectsMax, ContinuousClock.now < lease.joinDeadline {
             lease.objects += 1
             leases[ttl] = lease
             return lease.id
         }
+
+        // The lease is extended by the time in which objects may join it, so the last object gets its full time to
+        // live.
         let join = min(Self.joinSecondsMax, ttl / 20)
         let asked = ContinuousClock.now
         let id = try await storage.grantLease(seconds: ttl + join)
+
         if leases.count >= Self.leasesMax { leases = [:] }
         leases[ttl] = Lease(id: id, joinDeadline: asked + .seconds(join), objects: 1)
         return id

@@ -46,6 +46,7 @@ package struct StorageClient: Sendable {
         request.limit = 1
         request.serializable = isSerializable
         request.revision = revision
+
         let response = try await range(request, key: key)
         return (response.records.first, response.revision)
     }
@@ -71,6 +72,7 @@ package struct StorageClient: Sendable {
         while true {
             let page = try await page(prefix, from: start, limit: keysOnly ? 5000 : 200, keysOnly: keysOnly)
             page.records.forEach(body)
+
             guard page.count > page.records.count, let last = page.records.last else { return }
             start = last.keyBytes + [0]
         }
@@ -86,6 +88,7 @@ package struct StorageClient: Sendable {
             operation.requestRange.countOnly = true
             return operation
         }
+
         do throws(ClientError) {
             let responses = try await client.txn(request).responses
             return zip(prefixes, responses).filter { $0.1.responseRange.count > 0 }.map(\.0)
@@ -139,9 +142,11 @@ package struct StorageClient: Sendable {
         compare.target = .mod
         compare.result = .equal
         compare.modRevision = expected
+
         var request = Etcdserverpb_TxnRequest()
         request.compare = [compare]
         request.success = [operation]
+
         var read = Etcdserverpb_RequestOp()
         read.requestRange.key = Data(key.utf8)
         request.failure = [read]
@@ -156,6 +161,7 @@ package struct StorageClient: Sendable {
         do throws(ClientError) { response = try await client.txn(request) } catch {
             throw ObjectStoreError(error, key: key)
         }
+
         if response.succeeded { return .done(revision: response.header.revision) }
         let record = response.responses.first?.responseRange.kvs.first.map { Record($0) }
         return .differs(record, revision: response.header.revision)

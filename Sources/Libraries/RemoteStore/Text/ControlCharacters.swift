@@ -5,6 +5,7 @@ package enum ControlCharacters {
     /// - Parameter keepsLayout: true to keep line feeds and tabs.
     package static func escaped(_ text: String, keepsLayout: Bool) -> String {
         if text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f || $0 == 0x0a && keepsLayout }) { return text }
+
         var result = String.UnicodeScalarView()
         for scalar in text.unicodeScalars {
             switch scalar.value {

@@ -1,4 +1,4 @@
-// Swift takes two strings for equal if Unicode calls them equivalent, such as "é" as one code point and as two. To the
+// Swift treats two strings as equal if Unicode calls them equivalent, such as "é" as one code point and as two. To the
 // store and to Kubernetes they differ, so names and values are compared by their bytes.
 
 import MartletPrimitives
@@ -9,7 +9,7 @@ extension String {
     var isASCII: Bool { utf8.allSatisfy { $0 < 0x80 } }
 }
 
-/// True if both lists have texts with the same bytes in the same places.
+/// True if the lists have the same length, and the strings at each index have the same bytes.
 func haveSameBytes(_ left: [String?], _ right: [String?]) -> Bool {
     left.elementsEqual(right) { left, right in
         guard let left, let right else { return left == nil && right == nil }
@@ -17,8 +17,8 @@ func haveSameBytes(_ left: [String?], _ right: [String?]) -> Bool {
     }
 }
 
-/// The key of a member in a dictionary. It is the member's name, unless an equivalent name would take the same place.
-/// Then it is a mark and the name's bytes in base64.
+/// The key of a JSON object's member in a dictionary. The key is normally the member's name. If a Unicode-equivalent
+/// name would collide with it, the key is `mark` followed by the name's bytes in base64.
 package enum MemberKey {
     /// U+FDD0, which Unicode reserves for a program's internal use. Swift allows it in no literal.
     static let mark = String(decoding: [0xef, 0xb7, 0x90], as: UTF8.self)
@@ -38,12 +38,14 @@ package enum MemberKey {
 }
 
 extension Dictionary where Key == String {
-    /// Keeps every member whose name has other bytes. Of two members with the same bytes, the later one stays.
+    /// Keeps all members whose names differ in their bytes. If two names have the same bytes, the later member stays.
     package init(members: [(name: String, value: Value)]) {
         self.init(members.lazy.map { ($0.name, $0.value) }) { _, last in last }
         if count == members.count, !keys.contains(where: MemberKey.isMarked) { return }
+
         let exact = Dictionary(members.lazy.map { (MemberKey.exact($0.name), $0.value) }) { _, last in last }
         let spellings = [String: Int](exact.keys.lazy.map { (MemberKey.name($0), 1) }, uniquingKeysWith: +)
+
         removeAll()
         for (key, value) in exact {
             let name = MemberKey.name(key)

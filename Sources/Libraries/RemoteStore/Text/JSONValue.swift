@@ -187,7 +187,7 @@ extension JSONValue: Codable {
         case .string(let value): try container.encode(value)
         case .array(let value): try container.encode(value)
         case .object(let value):
-            // Encoders collect members in a dictionary of their own.
+            // An encoder collects members in a dictionary of its own, which would merge Unicode-equivalent names.
             guard !value.keys.contains(where: MemberKey.isMarked) else {
                 let reason = "two names differ only in their Unicode form; store the object as Unstructured"
                 throw EncodingError.invalidValue(self, .init(codingPath: encoder.codingPath, debugDescription: reason))

@@ -10,6 +10,7 @@ enum LineDiff {
         let before = lines(old)
         let after = lines(new)
         let edits = script(before, after)
+
         var text = ""
         var index = 0
         // The numbers of old and new lines before the edit at `counted`.
@@ -19,6 +20,7 @@ enum LineDiff {
                 index += 1
                 continue
             }
+
             let start = max(0, index - contextLines)
             var end = index
             var quiet = 0
@@ -28,6 +30,7 @@ enum LineDiff {
                 end += 1
             }
             end -= max(0, quiet - contextLines)
+
             oldLines += count(edits[counted..<start], without: .insert)
             newLines += count(edits[counted..<start], without: .delete)
             counted = start
@@ -52,6 +55,7 @@ enum LineDiff {
         let (old, new) = (count(edits, without: .insert), count(edits, without: .delete))
         let oldStart = oldLines + (old > 0 ? 1 : 0)
         let newStart = newLines + (new > 0 ? 1 : 0)
+
         var text = "@@ -\(oldStart),\(old) +\(newStart),\(new) @@\n"
         for edit in edits {
             text += edit.kind == .keep ? " " : edit.kind == .delete ? "-" : "+"
@@ -71,7 +75,9 @@ enum LineDiff {
             numbers[bytes] = next
             return next
         }
+
         let (left, right) = (before.map(number), after.map(number))
+        // Long texts are split at lines that they share, and the sections in between are compared separately.
         var removed: Set<Int> = []
         var inserted: Set<Int> = []
         var start = (old: 0, new: 0)
@@ -80,6 +86,7 @@ enum LineDiff {
             compare(left[start.old..<end.old], right[start.new..<end.new], &removed, &inserted)
             start = (end.old + 1, end.new + 1)
         }
+
         var edits: [Edit] = []
         var (old, new) = (0, 0)
         while old < before.count || new < after.count {
@@ -98,18 +105,21 @@ enum LineDiff {
         return edits
     }
 
-    /// Notes the changes between two stretches. A long one counts as replaced, but for its equal ends.
+    /// Records the lines that differ between two sections. If the sections are too long to search, everything between
+    /// their common prefix and suffix counts as replaced.
     private static func compare(
         _ left: ArraySlice<Int>, _ right: ArraySlice<Int>, _ removed: inout Set<Int>, _ inserted: inout Set<Int>
     ) {
         var (left, right) = (left, right)
         while !left.isEmpty, left.first == right.first { (left, right) = (left.dropFirst(), right.dropFirst()) }
         while !left.isEmpty, left.last == right.last { (left, right) = (left.dropLast(), right.dropLast()) }
+
         guard left.count + right.count <= searchedLinesMax else {
             removed.formUnion(left.indices)
             inserted.formUnion(right.indices)
             return
         }
+
         for change in right.difference(from: left) {
             switch change {
             case .remove(let offset, _, _): removed.insert(left.startIndex + offset)
@@ -124,19 +134,23 @@ enum LineDiff {
             Dictionary(zip(lines, lines.indices)) { _, _ in -1 }.filter { $0.value >= 0 }
         }
         let (inLeft, inRight) = (uniqueIndices(left), uniqueIndices(right))
+
         var pairs: [(old: Int, new: Int, previous: Int?)] = []
         // For each length, the pair that ends a sequence of this length earliest.
         var ends: [Int] = []
         for (old, line) in left.enumerated() where inLeft[line] != nil {
             guard let new = inRight[line] else { continue }
+
             var (low, high) = (0, ends.count)
             while low < high {
                 let middle = (low + high) / 2
                 if pairs[ends[middle]].new < new { low = middle + 1 } else { high = middle }
             }
+
             pairs.append((old, new, low > 0 ? ends[low - 1] : nil))
             if low == ends.count { ends.append(pairs.count - 1) } else { ends[low] = pairs.count - 1 }
         }
+
         guard let last = ends.last else { return [] }
         return sequence(first: last) { pairs[$0].previous }.map { (old: pairs[$0].old, new: pairs[$0].new) }.reversed()
     }

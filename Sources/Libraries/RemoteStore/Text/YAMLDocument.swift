@@ -18,7 +18,7 @@ package struct YAMLDocument: Sendable {
         }
     }
 
-    /// The position of a value, and the places of its parts by their steps of a path: `.name` or `[0]`.
+    /// The position of a value, and the positions of its children by their path component: `.name` or `[0]`.
     private struct PositionTree {
         var position: Position
         var parts: [String: PositionTree] = [:]
@@ -36,7 +36,8 @@ package struct YAMLDocument: Sendable {
     /// The position of a field such as `spec.ports[0].name`, or of the nearest enclosing field that the text has.
     package func position(of field: String) -> Position {
         var (positions, rest) = (positions, Array(("." + field).utf8)[...])
-        // A name can contain dots, so every end of a step is tried, the last one first.
+
+        // A name can contain dots, so every possible end of the next path component is tried, the longest first.
         search: while !rest.isEmpty {
             for end in (rest.startIndex + 1...min(rest.endIndex, rest.startIndex + FieldPath.stepBytesMax)).reversed() {
                 guard end == rest.endIndex || ".[".utf8.contains(rest[end]),
@@ -47,6 +48,7 @@ package struct YAMLDocument: Sendable {
             }
             break
         }
+
         return Position(line: positions.position.line + linesBefore, column: positions.position.column)
     }
 
@@ -57,13 +59,17 @@ package struct YAMLDocument: Sendable {
         var (rest, lines) = (Array(text.utf8)[...], 0)
         while let object = firstObject(in: rest), let value = try? JSONValue(parsing: object, allowsRepeats: true) {
             lines += rest[..<object.startIndex].count { $0 == 0x0a }
+
+            // The JSON parser provides the value. The YAML parser adds positions and warnings, if it can read the text.
             let blank = YAMLDocument(value: .null, repeatedKeys: [], positions: PositionTree(position: .start))
             var document = (try? yaml(String(decoding: object, as: UTF8.self), linesBefore: lines))?.first ?? blank
             (document.value, document.linesBefore) = (value, lines)
             documents.append(document)
+
             lines += object.count { $0 == 0x0a }
             rest = rest[object.endIndex...]
         }
+
         if rest.allSatisfy(isBlank) { return documents }
         return documents + (try yaml(String(decoding: rest, as: UTF8.self), linesBefore: lines))
     }
@@ -85,6 +91,7 @@ package struct YAMLDocument: Sendable {
     private static func firstObject(in text: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         let text = text.drop(while: isBlank)
         guard text.first == UInt8(ascii: "{") else { return nil }
+
         var (depth, isQuoted, index) = (0, false, text.startIndex)
         while index < text.endIndex {
             switch text[index] {
@@ -105,6 +112,7 @@ package struct YAMLDocument: Sendable {
         do { nodes = try YAMLNode.documents(in: text) } catch {
             throw Builder(linesBefore: linesBefore).failure(error.position, error.message)
         }
+
         var documents: [YAMLDocument] = []
         for node in nodes where !node.isNull {
             var builder = Builder(linesBefore: linesBefore)
@@ -137,9 +145,11 @@ package struct YAMLDocument: Sendable {
                 }
                 return (.array(elements), positions)
             }
+
             let entries: [YAMLNode.Member]
             do { entries = try node.members() ?? [] } catch { throw failure(error.position, error.message) }
             noteSecondObject(in: entries)
+
             var members: [(name: String, value: JSONValue)] = []
             for entry in entries {
                 let step = "." + FieldPath.clipped(entry.name)
@@ -153,12 +163,14 @@ package struct YAMLDocument: Sendable {
             return (.object(Dictionary(members: members)), positions)
         }
 
+        /// Detects two objects that have merged into one mapping because the separator between them is missing.
         private mutating func noteSecondObject(in entries: [YAMLNode.Member]) {
             guard steps.isEmpty || steps.count == 2 && steps[0] == ".items", missingSeparator == nil,
                 let kind = entries.first(where: { $0.name == "kind" }), !kind.replaced.isEmpty,
                 kind.replaced.contains(where: { $0.scalar != kind.value.scalar })
                     || entries.contains(where: { $0.name == "metadata" && !$0.replaced.isEmpty })
             else { return }
+
             let separator = steps.isEmpty ? "a line with ---" : "a dash"
             missingSeparator = failure(
                 kind.key.position, "kind is given twice: \(separator) is missing between two objects")
@@ -169,6 +181,7 @@ package struct YAMLDocument: Sendable {
         ) throws(Failure) -> JSONValue {
             steps.append(step)
             defer { steps.removeLast() }
+
             let part = try read(node)
             parent.parts[step] = PositionTree(position: position, parts: part.positions.parts)
             return part.value

@@ -16,7 +16,7 @@ package struct YAMLWriter {
         return writer.text
     }
 
-    /// The text in front of a value.
+    /// What precedes a value on its line.
     private enum Context {
         /// At the start of a line.
         case line
@@ -76,6 +76,7 @@ package struct YAMLWriter {
             if Self.isLiteral(string) {
                 let ending = string.hasSuffix("\n\n") ? "+" : string.hasSuffix("\n") ? "" : "-"
                 text += "|" + ending
+
                 var lines = string.split(separator: "\n", omittingEmptySubsequences: false)
                 if string.hasSuffix("\n") { lines.removeLast() }
                 for line in lines {
@@ -120,9 +121,11 @@ package struct YAMLWriter {
         guard case .string = YAMLScalar(plain: string), let first = string.unicodeScalars.first,
             let last = string.unicodeScalars.last
         else { return false }
+
         if "-?:,[]{}#&*!|>'\"%@`= ~<".unicodeScalars.contains(first) || last == " " || last == ":" { return false }
         if first.properties.numericType != nil || first == "." || first == "+" { return looksSafe(string) }
-        // A search for characters would miss a blank that an accent follows.
+
+        // The search is over scalars, because a space and a following combining accent would form one `Character`.
         let scalars = string.unicodeScalars
         let marks: [(Unicode.Scalar, Unicode.Scalar)] = [(":", " "), (" ", "#")]
         let hasMark = zip(scalars, scalars.dropFirst()).contains { pair in marks.contains { $0 == pair } }

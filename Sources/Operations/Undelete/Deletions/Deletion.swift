@@ -3,33 +3,33 @@ import RemoteStore
 
 /// Deletions of objects that belong together, such as those of one `kubectl delete -f`.
 package struct Deletion {
-    /// The revision with which it began.
+    /// The revision at which the deletion began. Users identify the deletion by this number.
     package let number: Int64
     /// The time of that revision, if the source has it.
     package let seconds: Int?
-    /// False if it lies somewhere in revisions that the source lacks, from `number` on.
+    /// False if the deletion happened in a gap of the source's history. `number` is then the gap's first revision.
     package let isSeen: Bool
-    /// False if it began before the source's oldest revision.
+    /// False if the source has no state from before the deletion.
     package let canBeUndone: Bool
-    /// Such as `deployment shop/web and its ReplicaSets`.
+    /// A description for people, such as `deployment shop/web and its ReplicaSets`.
     package let summary: String
-    /// Ascending.
+    /// The keys of the deleted objects, sorted.
     package let keys: [Bytes]
-    /// Those of `keys` that the target lacks, without the ones that controllers make by themselves.
+    /// The deleted keys that the target lacks, except for objects that controllers create by themselves.
     package let missingKeys: [Bytes]
-    /// Those of `keys` under which the target has another object now. Empty before `compare`, like the next two.
+    /// The deleted keys under which the target has another object now. `compare` fills this list and the next two.
     package private(set) var replacedKeys: [Bytes] = []
-    /// Those whose present values differ from the deleted ones, and cannot be read.
+    /// The deleted keys whose current values differ from the deleted values, and have no readable UID.
     private var doubtfulKeys: [Bytes] = []
     private var terminatingKeys: [Bytes] = []
     /// The identities of the deleted objects whose keys the target has.
     private var identities: [Bytes: Int] = [:]
-    /// The objects that were still terminating at the end of the source, or whose end it lacks.
+    /// The keys whose objects still exist in the target, because their deletion has not finished.
     let unfinishedKeys: [Bytes]
-    /// The objects that somebody made or changed after the beginning.
+    /// The keys of the objects that were created or changed after the deletion began.
     let lateKeys: [Bytes]
 
-    /// - Parameter live: Has the target's keys.
+    /// - Parameter live: The create revisions of the target's keys.
     init(_ group: DeletionGrouping.Group, _ causes: DeletionCauses, _ log: DeletionLog, live: [Bytes: Int64]) {
         let began = group.began.revision
         number = began
@@ -38,11 +38,13 @@ package struct Deletion {
         canBeUndone = log.revision(before: began) != nil
         summary = Self.summary(of: group, causes)
         keys = Set(group.members.map { causes.endings[$0].id.key }).sorted()
+
         let wanted = group.members.map { causes.endings[$0] }.filter { !$0.isRoutine && $0.service == nil }
         missingKeys = Set(wanted.map(\.id.key).filter { live[$0] == nil }).sorted()
         lateKeys =
             wanted.filter { $0.id.createRevision >= began && $0.holders.isEmpty }.map(\.id.key)
             + group.roots.filter { causes.endings[$0].lastChange > began }.map { causes.endings[$0].id.key }
+
         let all = group.members.map { causes.endings[$0] }
         unfinishedKeys = all.filter { live[$0.id.key] == $0.id.createRevision }.map(\.id.key)
         for lifetime in wanted where live[lifetime.id.key] != nil && identities[lifetime.id.key] == nil {
@@ -53,11 +55,12 @@ package struct Deletion {
     /// The keys whose values `compare` needs.
     var presentKeys: [Bytes] { identities.keys.sorted() }
 
-    /// What has become of its objects, such as `exists now`; nil if they are simply gone.
+    /// What has become of the deleted objects, such as `exists now`; nil if they are simply gone.
     package var state: String? {
         func part(_ some: [Bytes], _ text: String) -> String? {
             some.isEmpty ? nil : keys.count == 1 ? text : "\(some.count) \(text)"
         }
+
         let parts = [
             part(terminatingKeys, "still terminating"), part(replacedKeys, "replaced"),
             part(doubtfulKeys, "perhaps replaced"),
@@ -66,15 +69,19 @@ package struct Deletion {
         return missingKeys.isEmpty ? "exists now" : nil
     }
 
-    /// True if the deletions of a newer source show this one too. Those are the latest ones, without a gap.
+    /// True if a newer source shows this deletion too.
+    ///
+    /// - Parameter recent: The deletions of the newer source, whose history reaches the present without a gap.
     package func isCovered(by recent: [Deletion]) -> Bool {
         if isSeen { return recent.contains { $0.number <= number } }
-        // The end of the backups may lie before the store's history.
+
+        // This deletion is numbered after the end of the backups, which may lie before the store's history begins. Only
+        // its keys can therefore be compared.
         let shown = Set(recent.flatMap(\.keys))
         return !recent.isEmpty && missingKeys.allSatisfy(shown.contains) && keys.contains(where: shown.contains)
     }
 
-    /// Tells the objects that are back from others of the same names.
+    /// Compares the deleted objects with the target's objects of the same names, to find replaced and terminating ones.
     mutating func compare(with live: [Bytes: StoredObject]) {
         let present = presentKeys.compactMap { live[$0] }
         let others = present.filter { $0.identity != identities[$0.key] }
@@ -83,25 +90,29 @@ package struct Deletion {
         terminatingKeys = present.filter { $0.isTerminating && $0.identity == identities[$0.key] }.map(\.key)
     }
 
-    /// The command that prints the plan to undo it; nil if there is none.
+    /// The command that prints the plan to undo this deletion; nil if it cannot be undone.
     ///
-    /// - Parameter flags: Those of the source.
+    /// - Parameter flags: The flags that name the source.
     package func command(flags: String) -> String? {
         canBeUndone ? "martletctl undelete --deletion \(number)\(flags)" : nil
     }
 
+    /// Names the group's Helm releases, namespaces and definitions, or else its first roots, and counts the other
+    /// objects.
     private static func summary(of group: DeletionGrouping.Group, _ causes: DeletionCauses) -> String {
         func locations(_ indices: [Int]) -> [ObjectLocation] { indices.compactMap { causes.locations[$0] } }
         let shown = group.members.filter {
             !causes.contained.contains($0) && (causes.endings[$0].service == nil || causes.roots[$0] == $0)
         }
+
         let releases = locations(shown.filter(causes.uninstalls.contains)).compactMap { ReleaseRecord($0)?.release }
         var rest = locations(shown).filter { releases.isEmpty || ReleaseRecord($0) == nil }
         var parts = named(releases, "Helm release")
         parts += named(rest.filter(\.isNamespace).map(\.name), "namespace")
         parts += named(rest.filter(\.isDefinition).map(\.name), "definition")
         rest.removeAll(where: \.isContainer)
-        // Definitions alone do not tell which installation went. A workload's name does.
+
+        // Definitions alone do not tell the user which application was deleted, but a workload's name does.
         let roots = locations(group.roots).filter { !$0.isContainer }
         let workloads = roots.filter(PendingFinalizers.isWorkload)
         let hasTitle = !releases.isEmpty || locations(shown).contains(where: \.isNamespace)
@@ -112,12 +123,14 @@ package struct Deletion {
             rest.removeAll { location in
                 first.contains { $0.resource == location.resource && $0.fullName == location.fullName }
             }
+
             let kinds = Set(rest.map(\.pluralKind)).sorted()
             if group.roots.count == 1, !kinds.isEmpty {
                 let dependents = kinds.count > 2 ? "\(rest.count) dependents" : kinds.joined(separator: " and ")
                 return "\(parts[0]) and its \(dependents)"
             }
         }
+
         let wide = rest.count { $0.namespace == nil }
         if wide > 0 { parts.append(counted(wide, "cluster-wide object")) }
         if rest.count > wide { parts.append(counted(rest.count - wide, "other")) }
@@ -137,7 +150,8 @@ struct DeletionList {
 
     let all: [Deletion]
 
-    /// - Parameter boundary: A revision with which a deletion must begin, even if the one before goes on.
+    /// - Parameter boundary: A revision at which a new deletion must begin, even if no pause separates it from the
+    ///   last.
     init(_ log: DeletionLog, live: [Bytes: Int64], boundary: Int64? = nil) {
         var grouping = DeletionGrouping(log)
         if let boundary, !grouping.groups.contains(where: { $0.began.revision == boundary }) {
@@ -146,13 +160,14 @@ struct DeletionList {
         all = grouping.groups.map { Deletion($0, grouping.causes, log, live: live) }
     }
 
-    /// The deletions around one, as far as their objects are missing.
+    /// The deletions shortly before and after this one that can be undone, and that still have missing objects.
     func neighbours(of own: Deletion) -> [Deletion] {
         let near = all.filter { other in
             guard other.canBeUndone, !other.missingKeys.isEmpty else { return false }
             guard let first = own.seconds, let second = other.seconds else { return true }
             return abs(first - second) <= Self.nearSeconds
         }
+
         return Array(near.filter { $0.number < own.number }.suffix(Self.neighboursMax))
             + Array(near.filter { $0.number > own.number }.prefix(Self.neighboursMax))
     }
@@ -161,7 +176,7 @@ struct DeletionList {
 extension ObjectLocation {
     private var kind: String? { isCustom ? nil : KubernetesKinds.kind(path: resource.path)?.kind }
 
-    /// A word that `undelete` takes for the kind.
+    /// The name of the kind as `martletctl undelete` accepts it.
     fileprivate var kindName: String { kind?.lowercased() ?? resource.fullName }
 
     fileprivate var pluralKind: String { kind.map(Resource.plural(of:)) ?? resource.fullName }

@@ -2,17 +2,19 @@ import MartletPrimitives
 
 /// Divides the deletions of a history into those that belong together, and drops the routine ones. It has no I/O.
 ///
-/// What follows from another deletion belongs to it, however late it comes. The others, the *roots*, belong together
-/// until there is a pause.
+/// A deletion that another one caused joins the group of its cause, however late it comes. Deletions without a cause,
+/// the *roots*, share a group until there is a pause between them.
 struct DeletionGrouping {
     struct Group {
-        /// Places in `DeletionCauses.endings`, in their order.
+        /// The indices of the roots in `DeletionCauses.endings`, in ascending order.
         var roots: [Int] = []
+        /// The indices of all endings in the group, including the roots.
         var members: [Int] = []
         let began: Moment
-        /// The last beginning of a member that no pause separates from a root.
+        /// When the latest member's deletion began, not counting members that followed a pause. Pauses are measured
+        /// from here.
         var latest: Moment
-        /// The ends of the roots that had to wait for a finalizer.
+        /// The moments at which roots were finally deleted after they had waited for a finalizer.
         var lateEnds: [Moment] = []
         var applications: Set<Int> = []
     }
@@ -21,24 +23,27 @@ struct DeletionGrouping {
     private static let openGroupsMax = 8
 
     let causes: DeletionCauses
-    /// In the order of their beginnings.
+    /// The groups, in the order in which they began.
     private(set) var groups: [Group] = []
     private let timeline: Timeline
 
-    /// - Parameter boundary: No group that began before this revision gets a root from it on.
+    /// - Parameter boundary: A root at or after this revision never joins a group that began before it.
     init(_ log: DeletionLog, boundary: Int64 = .max) {
         let causes = DeletionCauses(log)
         self.causes = causes
         timeline = log.timeline
+
         var groupOfRoot: [Int: Int] = [:]
         func order(_ index: Int) -> (Int64, Int, Int) {
             (causes.endings[index].start.revision, causes.roots[index] == index ? 0 : 1, index)
         }
+
         for index in causes.endings.indices.sorted(by: { order($0) < order($1) }) {
             let ending = causes.endings[index]
             if causes.roots[index] == index, !causes.isRoutine(index) {
                 groupOfRoot[index] = addRoot(index, boundary: boundary)
             }
+
             guard let group = groupOfRoot[causes.roots[index]] else { continue }
             groups[group].members.append(index)
             let isLate = timeline.isPause(from: groups[group].latest, to: ending.start, beside: causes.locations[index])
@@ -46,19 +51,21 @@ struct DeletionGrouping {
         }
     }
 
-    /// Returns the place of its group.
+    /// Adds a root to the group that it belongs to, or to a new group. Returns the group's index.
     private mutating func addRoot(_ index: Int, boundary: Int64) -> Int {
         let ending = causes.endings[index]
         let latest = groups.indices.suffix(Self.openGroupsMax)
-        // A new command has begun with Helm's mark, so the groups before it are complete.
+        // A `helm uninstall` is a new command, so the groups before it are complete.
         let oldest = latest.last { causes.uninstalls.contains(groups[$0].roots[0]) } ?? 0
         let candidates = latest.filter {
             $0 >= oldest && (ending.start.revision < boundary || groups[$0].began.revision >= boundary)
         }
+
         let found =
             candidates.last { groups[$0].began.revision == ending.start.revision }
             ?? candidates.first { belongs(index, to: groups[$0]) }
         if found == nil { groups.append(Group(began: ending.start, latest: ending.start)) }
+
         let location = found ?? groups.count - 1
         groups[location].roots.append(index)
         groups[location].latest = ending.start
@@ -67,21 +74,26 @@ struct DeletionGrouping {
         return location
     }
 
+    /// True if the same command probably deleted this root and the group's roots.
     private func belongs(_ index: Int, to group: Group) -> Bool {
         let ending = causes.endings[index]
         let revision = ending.start.revision
-        // All objects of a group come from the state before its beginning.
+        // A group is restored from the state before it began, so the object must have existed then.
         guard ending.isSeen, ending.id.createRevision < group.began.revision else { return false }
+
         let isRelated = ending.application.map(group.applications.contains) ?? false
         let follows = !timeline.isPause(
             from: group.latest, to: ending.start, beside: isRelated ? nil : causes.locations[index])
+
         if causes.uninstalls.contains(index) {
-            // The mark is the first thing that Helm does, unless an operator runs Helm for an object that is being deleted.
+            // A `helm uninstall` begins its own group, unless an operator runs Helm for a custom object that the group
+            // is deleting.
             return follows
                 && group.roots.contains {
                     causes.locations[$0]?.isCustom == true && causes.endings[$0].isEnding(at: revision)
                 }
         }
+
         if causes.uninstalls.contains(group.roots[0]) {
             let record = group.roots[0]
             let isRunning = causes.endings[record].isEnding(at: revision)
@@ -89,17 +101,20 @@ struct DeletionGrouping {
             if ending.isOpaque {
                 return follows || isRunning && causes.locations[index]?.namespace == causes.locations[record]?.namespace
             }
+
             let hasGoneOn =
                 group.roots.count > 1 && causes.locations[group.roots[group.roots.count - 1]]?.isContainer == true
             return follows && ending.release == nil
                 && (isRunning || hasGoneOn || causes.locations[index]?.isContainer == true)
         }
+
         // Without any clock, a change of the object is the only sign that it was still wanted.
         if ending.start.seconds == nil, !timeline.hasClock, ending.lastChange > group.began.revision, !isRelated,
             causes.locations[index]?.builtInName != "persistentvolumes"
         {
             return false
         }
+
         // A tool that prunes in waves waits for each wave to end.
         return follows
             || isRelated

@@ -2,29 +2,30 @@ import MartletBackups
 import MartletPrimitives
 import RemoteStore
 
-/// Collects the deletions of all objects in a history. It has no I/O, keeps no values, and gets its parts as a
-/// `HistoryReader` does.
+/// Collects the deletions of all objects in a history. It has no I/O and keeps no values. Like a `HistoryReader`, it
+/// receives the history in parts, the newest part first.
 struct DeletionLog {
-    /// Controllers make these without naming an owner.
+    /// Controllers create objects of these resources without an owner reference.
     private static let madeByControllers: Set<String> = ["endpoints", "pods", "persistentvolumes"]
 
     let registry: Registry
     private(set) var timeline = Timeline()
-    /// The changes of Helm's records that cannot be read.
+    /// The moments at which each unreadable Helm release record changed.
     private(set) var opaqueRecordChanges: [ObjectLifetime.ID: [Moment]] = [:]
     /// The revisions at which Helm created hooks that run before it uninstalls.
     private(set) var uninstallHooks: [Int64] = []
-    /// Helm's records that a newer version of their release has followed.
+    /// The Helm release records for which a newer version of the same release was seen.
     private(set) var supersededRecords: Set<ObjectLifetime.ID> = []
 
     private var ended: [ObjectLifetime.ID: ObjectLifetime] = [:]
     /// Deletions that were called off while the key stayed, as when Helm's record is reverted.
     private var calledOff: [ObjectLifetime] = []
     private var parts: [ClosedRange<Int64>] = []
-    /// The create revisions of the keys where the newer part began; at first those of the target.
+    /// The create revisions of the keys at the start of the next newer part. For the newest part, the target's keys are
+    /// used.
     private var newer: [Bytes: Int64]
 
-    // The current part.
+    // These properties describe the part that is being read. `endPart` resets them.
     private var open: [Bytes: ObjectLifetime] = [:]
     private var firstCreated: [Bytes: Int64] = [:]
     private var newestRecords: [String: (version: Int, id: ObjectLifetime.ID)] = [:]
@@ -35,7 +36,7 @@ struct DeletionLog {
         newer = live
     }
 
-    /// The objects whose deletion has begun, in that order.
+    /// The objects whose deletion has begun, in the order in which it began.
     var endings: [ObjectLifetime] {
         (Array(ended.values) + calledOff).sorted { ($0.start.revision, $0.id.key) < ($1.start.revision, $1.id.key) }
     }
@@ -45,9 +46,11 @@ struct DeletionLog {
         parts.filter { $0.lowerBound < revision }.map { min($0.upperBound, revision - 1) }.max()
     }
 
+    /// Adds a key of the state at which a part begins, or the next change in that part.
     mutating func add(_ record: KeyRecord) {
         guard let location = registry.location(of: record.key), location.builtInName != "events" else { return }
         if location.builtInName == "leases" { return timeline.addLease(record) }
+
         var now = Moment(revision: record.revision, seconds: record.seconds)
         guard record.value != nil else {
             guard var lifetime = open.removeValue(forKey: record.key) else { return }
@@ -58,11 +61,13 @@ struct DeletionLog {
             }
             return close(lifetime)
         }
+
         let isNew = firstCreated[record.key] == nil
         if isNew { firstCreated[record.key] = record.createRevision }
         let object = StoredObject(record, in: registry)
         let known = open.removeValue(forKey: record.key)
         guard object.transience == nil else { return }
+
         var lifetime = known ?? ObjectLifetime(.init(key: record.key, createRevision: record.createRevision))
         lifetime.update(object, at: location)
         if object.isTerminating || object.isUninstalled {
@@ -78,16 +83,18 @@ struct DeletionLog {
             }
             lifetime.lastChange = record.revision
         }
+
         open[record.key] = lifetime
         if let release = ReleaseRecord(location) { note(release, lifetime, at: now) }
         if record.revision == record.createRevision { noteCreation(of: object, lifetime, isNew: isNew) }
     }
 
+    /// Ends the part that covers these revisions, and infers the deletions in the gap after it.
     mutating func endPart(_ revisions: ClosedRange<Int64>) {
         let unseen = Moment(revision: revisions.upperBound + 1)
         let gapEnd = parts.last?.lowerBound ?? .max
         for var lifetime in open.values {
-            // A key that is missing or terminating where the newer part begins went in between.
+            // If a key is missing or terminating at the start of the newer part, its deletion began before that part.
             let isGone = newer[lifetime.id.key] != lifetime.id.createRevision
             let isGoing = ended[lifetime.id].map { $0.start.revision <= gapEnd } ?? false
             if revisions.upperBound < gapEnd, isGone || isGoing {
@@ -95,8 +102,10 @@ struct DeletionLog {
                 lifetime.began = lifetime.began ?? unseen
                 if isGone { lifetime.finished = lifetime.finished ?? unseen }
             }
+
             if lifetime.began != nil { close(lifetime) }
         }
+
         parts.append(revisions)
         timeline.endPart()
         newer = firstCreated
@@ -105,12 +114,13 @@ struct DeletionLog {
         newestRecords = [:]
     }
 
-    /// An older part knows the beginning better, and a newer part the end.
+    /// Records a lifetime whose deletion has begun. If several parts show the deletion, its earliest beginning counts.
     private mutating func close(_ lifetime: ObjectLifetime) {
         guard var known = ended[lifetime.id] else {
             ended[lifetime.id] = lifetime
             return
         }
+
         if lifetime.start.revision <= known.start.revision {
             known.began = lifetime.began
             known.isSeen = lifetime.isSeen
@@ -129,11 +139,14 @@ struct DeletionLog {
         newestRecords[record.release] = (record.version, lifetime.id)
     }
 
-    /// - Parameter isNew: False if the key existed before. A controller may then have made it again.
+    /// Records Helm's uninstall hooks, and adds the objects that no controller created to the timeline.
+    ///
+    /// - Parameter isNew: False if the key existed before. A controller may then have created it again.
     private mutating func noteCreation(of object: StoredObject, _ lifetime: ObjectLifetime, isNew: Bool) {
         if object.relations?.helmHook?.split(separator: ",").contains("pre-delete") == true {
             uninstallHooks.append(object.revision)
         }
+
         guard isNew, !lifetime.isRoutine, !lifetime.isOpaque, lifetime.holders.isEmpty,
             !Self.madeByControllers.contains(object.location?.builtInName ?? "")
         else { return }

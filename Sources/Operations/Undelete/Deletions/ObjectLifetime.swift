@@ -1,43 +1,44 @@
 import MartletPrimitives
 import RemoteStore
 
-/// An object from its creation to its deletion, with what it takes to tell why it went.
+/// An object from its creation to its deletion, with the facts that are needed to find the cause of the deletion.
 ///
-/// There is one for each object of a store, so it keeps hashes in the place of UIDs and names.
+/// There is one lifetime for each object of a store. To save memory, it keeps hashes instead of UIDs and names.
 struct ObjectLifetime {
     struct ID: Hashable {
         let key: Bytes
         let createRevision: Int64
     }
 
-    /// Their controllers remove these when they are no longer needed.
+    /// Controllers delete their dependents of these resources when they no longer need them.
     private static let disposableDependents: Set<String> = [
         "replicasets", "controllerrevisions", "jobs", "endpointslices",
     ]
-    /// Kubernetes makes and removes these by itself.
+    /// Kubernetes creates and deletes the objects of these resources by itself.
     private static let records: Set<String> = [
         "ipaddresses", "certificatesigningrequests", "volumeattachments", "csistoragecapacities", "resourceslices",
         "csinodes",
     ]
 
     let id: ID
-    /// The last version before the deletion began.
+    /// The revision of the last version before the deletion began.
     var lastChange: Int64 = 0
     /// The first version that showed the deletion, or else the deletion of the key.
     var began: Moment?
     var finished: Moment?
-    /// False if it went in revisions that the source lacks.
+    /// False if the deletion began in a gap of the source's history.
     var isSeen = true
 
     private(set) var uid: Int?
-    /// See `StoredObject.identity`. Nil if another object of its name is as good.
+    /// See `StoredObject.identity`. Nil if controllers create an equivalent object, so that a replacement does not
+    /// matter.
     private(set) var identity: Int?
     /// The objects whose deletion deletes this one: its owners, or the claim of a volume that is erased with it.
     private(set) var holders: [Int] = []
     /// The Service of an address or of Endpoints, as `NAMESPACE/NAME`.
     private(set) var service: String?
     private(set) var application: Int?
-    /// The Helm release that has installed it.
+    /// The hash of the Helm release that installed the object.
     private(set) var release: Int?
     private(set) var isOpaque = false
     /// True if its deletion is part of the cluster's ordinary work, unless another deletion caused it.
@@ -45,20 +46,22 @@ struct ObjectLifetime {
 
     init(_ id: ID) { self.id = id }
 
-    /// Only for a life whose deletion has begun.
+    /// The moment at which the deletion began. It is meaningful only if `began` is set.
     var start: Moment { began ?? Moment(revision: .max) }
 
     /// True if a revision lies between the beginning of the deletion and its end.
     func isEnding(at revision: Int64) -> Bool { start.revision <= revision && revision <= finished?.revision ?? .max }
 
-    /// Takes the traits of the newest version.
+    /// Updates the facts from the object's newest version.
     mutating func update(_ object: StoredObject, at location: ObjectLocation) {
         isOpaque = object.isOpaque
         identity = object.isMadeByControllers ? nil : object.identity
+
         isRoutine = Self.records.contains(location.builtInName)
         // `martletctl setup` tests k3s with such an object.
         if location.builtInName == "configmaps", location.name.hasPrefix("martlet-check-") { isRoutine = true }
         if location.builtInName == "endpoints" { service = location.fullName }
+
         guard let relations = object.relations else { return }
         uid = relations.uid.hashValue
         holders = relations.ownerUIDs.map(\.hashValue)
@@ -66,6 +69,7 @@ struct ObjectLifetime {
         service = relations.service ?? service
         application = (relations.helmRelease ?? relations.application)?.hashValue
         release = relations.helmRelease?.hashValue
+
         let isDisposable = location.isCustom || Self.disposableDependents.contains(location.builtInName)
         if relations.hasController && isDisposable { isRoutine = true }
         if relations.ownerKinds.contains(where: { $0 == "Pod" || $0 == "Job" }) { isRoutine = true }
@@ -85,6 +89,7 @@ struct ReleaseRecord {
         guard let location, let namespace = location.namespace, location.name.hasPrefix(Self.namePrefix),
             ["secrets", "configmaps"].contains(location.builtInName)
         else { return nil }
+
         let rest = location.name.dropFirst(Self.namePrefix.count)
         guard let dot = rest.lastIndex(of: "."), let version = Int(rest[dot...].dropFirst(2)) else { return nil }
         self.release = "\(namespace)/\(rest[..<dot])"

@@ -16,9 +16,10 @@ struct Moment {
 /// A tool sends its deletions one after the other, so a pause ends what one command did. Without recorded times, the
 /// evidence is what Kubernetes wrote in between: above all the Leases, which their holders renew every few seconds.
 struct Timeline {
-    /// The namespace controller waits as long before it begins, so its work never prolongs a command's.
+    /// The namespace controller waits this long before it empties a namespace, so its deletions never extend a
+    /// command's.
     private static let pauseSeconds = 5
-    /// Without any clock, so many revisions count as a pause.
+    /// Without any clock, a distance of more than this many revisions counts as a pause.
     private static let pauseRevisions: Int64 = 20
     /// The year 2000. An earlier time comes from a clock that was never set.
     private static let setClockMin = 946_684_800
@@ -26,18 +27,21 @@ struct Timeline {
     /// The renewal of each Lease at which its current span began. Only times of one Lease are compared, because the
     /// clocks of the holders differ.
     private var renewals: [Bytes: (revision: Int64, seconds: Int)] = [:]
-    /// Spans of revisions that took at least a pause, by their ends.
+    /// The ranges of revisions that took at least `pauseSeconds`. `endPart` sorts them by their last revision.
     private var spans: [ClosedRange<Int64>] = []
     /// The revisions of the creations, by their namespace.
     private var creations: [String?: [Int64]] = [:]
 
+    /// True if the renewals of Leases give a measure of time.
     var hasClock: Bool { !spans.isEmpty }
 
+    /// True if a time is before the limit, and comes from a clock that was set.
     static func isKnown(_ seconds: Int, toBeBefore limit: Int) -> Bool { seconds >= setClockMin && seconds < limit }
 
     mutating func addLease(_ record: KeyRecord) {
         guard record.seconds == nil, let value = record.value, let seconds = ObjectRelations(value.array)?.renewSeconds
         else { return }
+
         if let last = renewals[record.key], last.revision < record.revision {
             guard abs(seconds - last.seconds) >= Self.pauseSeconds else { return }
             spans.append(last.revision...record.revision)
@@ -56,24 +60,29 @@ struct Timeline {
         creations = creations.mapValues { $0.sorted() }
     }
 
-    /// - Parameter location: That of the later deletion. Without any clock, a creation in its namespace counts as a
-    ///   pause. Nil if the deleted objects belong to one application, because only time separates those.
+    /// True if a pause lies between two moments.
+    ///
+    /// - Parameter location: The location of the object that was deleted later. Without any clock, a creation in its
+    ///   namespace counts as a pause. Pass nil for objects of one application, which a creation does not separate.
     func isPause(from earlier: Moment, to later: Moment, beside location: ObjectLocation? = nil) -> Bool {
         guard earlier.revision < later.revision else { return false }
+
         if let first = earlier.seconds, let second = later.seconds {
             return abs(second - first) >= Self.pauseSeconds
         }
         if let first = earlier.stamp, let second = later.stamp, abs(second - first) >= Self.pauseSeconds { return true }
+
         guard hasClock else {
             let near = location.flatMap { creations[$0.namespace] } ?? []
             let next = near.dropFirst(Self.count(of: near) { $0 <= earlier.revision }).first
             return next ?? .max < later.revision || later.revision - earlier.revision > Self.pauseRevisions
         }
+
         return spans.dropFirst(Self.count(of: spans) { $0.upperBound <= earlier.revision })
             .lazy.prefix { $0.upperBound < later.revision }.contains { $0.lowerBound > earlier.revision }
     }
 
-    /// The number of leading elements with a trait that no later element has.
+    /// Counts the leading elements that meet a condition, by binary search. No later element may meet it.
     private static func count<Element>(of sorted: [Element], while hasTrait: (Element) -> Bool) -> Int {
         var low = 0
         var high = sorted.count

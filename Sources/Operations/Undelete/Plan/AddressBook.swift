@@ -12,10 +12,12 @@ struct AddressBook {
         init?(_ text: String) {
             let parts = text.split(separator: "/")
             guard parts.count == 2, let length = Int(parts[1]) else { return nil }
+
             isIPv6 = text.contains(":")
             var bytes = [UInt8](repeating: 0, count: isIPv6 ? 16 : 4)
             guard inet_pton(isIPv6 ? AF_INET6 : AF_INET, String(parts[0]), &bytes) == 1, 0...8 * bytes.count ~= length
             else { return nil }
+
             bits = (0..<length).map { (bit: Int) -> Bool in bytes[bit / 8] & (UInt8(0x80) >> (bit % 8)) != 0 }
         }
 
@@ -24,11 +26,11 @@ struct AddressBook {
         }
     }
 
-    /// By the name of the address, such as `node port 30080`.
+    /// The key of the Service that uses each address, by the address's description, such as `node port 30080`.
     private var holders: [String: Bytes] = [:]
     private var networks: [(network: Network, holder: Bytes)] = []
 
-    /// The prefixes of the target's objects that may have an address of these.
+    /// The key prefixes under which the target may have objects whose addresses conflict with these objects' addresses.
     static func prefixes(for objects: [StoredObject], in registry: Registry) -> [Bytes] {
         let paths = objects.filter { !names(of: $0).isEmpty || $0.relations?.podRanges.isEmpty == false }
             .compactMap { $0.location?.resource.path }
@@ -47,6 +49,7 @@ struct AddressBook {
         for name in Self.names(of: object) {
             if let holder = holders[name], holder != object.key { return (name, holder) }
         }
+
         for range in object.relations?.podRanges ?? [] {
             guard let own = Network(range),
                 let other = networks.first(where: { $0.holder != object.key && $0.network.overlaps(own) })

@@ -3,14 +3,15 @@ import RemoteStore
 
 /// The terminating objects that wait for an operator. It has no I/O.
 ///
-/// An operator that comes back finishes their deletion, and erases what they stand for, such as a database's volumes.
+/// If the operator is restored, it finishes their deletion and erases what they represent, such as a database's
+/// volumes.
 struct PendingFinalizers {
     private static let workloads: Set<String> = [
         "deployments", "statefulsets", "daemonsets", "replicasets", "replicationcontrollers", "jobs", "cronjobs",
         "pods",
     ]
 
-    /// In the order of their keys.
+    /// The waiting objects, sorted by key.
     let objects: [StoredObject]
 
     /// - Parameter live: Values of the target.
@@ -21,21 +22,24 @@ struct PendingFinalizers {
     /// True for an object that makes pods run.
     static func isWorkload(_ location: ObjectLocation?) -> Bool { workloads.contains(location?.builtInName ?? "") }
 
-    /// Kubernetes' own finalizers protect data or free resources, and their controllers never go with an accident.
+    /// True for Kubernetes' own finalizers. They protect data or free resources, and an accidental deletion never
+    /// removes their controllers.
     static func isOfKubernetes(_ finalizer: String) -> Bool {
         let domain = "." + finalizer.prefix { $0 != "/" }
         return [".orphan", ".foregroundDeletion", ".kubernetes", ".external-attacher"].contains(domain)
             || domain.hasSuffix(".kubernetes.io") || domain.hasSuffix(".k8s.io")
     }
 
-    /// Returns nil if no workload of the plan can wake up to a waiting object.
+    /// Refuses a plan that restores workloads while objects wait for an operator, because one of the workloads may be
+    /// that operator. Returns nil otherwise.
     ///
-    /// - Parameter precaution: What must be done before the objects go.
+    /// - Parameter precaution: The advice on what to do before the deletion finishes.
     func refusal(of plan: UndeletePlan, precaution: String) -> UndeleteError? {
-        // A namespace that holds a waiting object never ends by itself, so its workloads count too.
+        // A namespace with a waiting object never finishes terminating by itself, so its omitted workloads count too.
         let held = plan.omissions.filter { if case .containerIsTerminating = $0.reason { true } else { false } }
         let woken = (plan.objects(.comesBack) + held.flatMap(\.objects)).filter { Self.isWorkload($0.location) }
         guard !woken.isEmpty, let first = objects.first else { return nil }
+
         let registry = plan.selection.scope.registry
         let others = objects.count > 1 ? ", and \(objects.count - 1) more wait likewise" : ""
         let text =
@@ -51,13 +55,15 @@ struct PendingFinalizers {
         (object.relations?.finalizers ?? []).enumerated().filter { !isOfKubernetes($0.element) }
     }
 
-    /// The patch fails if the list has changed meanwhile, so it never removes another finalizer.
+    /// The command that removes the operators' finalizers. Its patch fails if their positions have changed meanwhile,
+    /// so it never removes another finalizer.
     private static func removal(from object: StoredObject) -> String {
         let operations: [JSONValue] = foreign(of: object).reversed().flatMap { position, name -> [JSONValue] in
             let path = JSONValue.string("/metadata/finalizers/\(position)")
             return [["op": "test", "path": path, "value": .string(name)], ["op": "remove", "path": path]]
         }
         let patch = String(decoding: JSONValue.array(operations).bytes, as: UTF8.self)
+
         let namespace = object.location?.namespace.map { ["-n", $0] } ?? []
         let words = [object.location?.resource.fullName ?? "", object.location?.name ?? ""] + namespace
         return "kubectl patch \(words.map(shellWord).joined(separator: " ")) --type=json -p \(shellWord(patch))"

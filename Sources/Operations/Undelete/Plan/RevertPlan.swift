@@ -13,12 +13,14 @@ package struct RevertPlan {
         guard let old else { throw .failure("\(title) did not exist at that moment") }
         self.old = old
         self.live = live
+
         if old.isTerminating { throw .failure("\(title) was being deleted at that moment: choose an earlier one") }
         guard live.mayBe(old) else {
             throw .failure(
                 "\(title) had another UID at that moment, so it was another object. `martletctl undelete` with the same "
                     + "moment says how to get that one back")
         }
+
         guard !old.hasLease, !live.hasLease else { throw .failure("\(title) has a lease, which cannot be reverted") }
         if let expected, expected != live.revision, isNeeded { throw Self.change(of: title, at: live.revision) }
     }
@@ -28,10 +30,12 @@ package struct RevertPlan {
     /// - Parameter claim: The target's value of the claim that the old version of a volume names.
     func refuseHarm(addresses: AddressBook, claim: StoredObject?, in registry: Registry) throws(UndeleteError) {
         guard isNeeded else { return }
+
         if let conflict = addresses.conflict(with: old) {
             throw .failure(
                 "that version has the \(conflict.address), which \(registry.title(of: conflict.holder)) has now")
         }
+
         guard old.relations?.erasesData == true, let uid = old.relations?.claimUID else { return }
         guard let claim, claim.mayHave(uid: uid), !claim.isTerminating else {
             throw .failure(

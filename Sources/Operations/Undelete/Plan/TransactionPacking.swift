@@ -17,15 +17,16 @@ package struct TransactionLimits: Sendable {
 /// An owner and its dependents, a *tree*, go into one transaction. If the dependents came first, the garbage collector
 /// would delete them. If the owner came first, its controller would make new ones under the same names.
 ///
-/// Other objects of one resource share a transaction only if they are few. They would have the same resource version.
-/// An API server ends a watch whose buffer a burst has filled, and the client then goes on after the last version that
-/// it saw. It would never hear of the other objects with that version.
+/// Different trees with objects of the same resource share a transaction only if that resource has few objects to
+/// write. All objects of a transaction get the same resource version. If such a burst fills a watch's buffer, the API
+/// server closes the watch, and the client resumes after the last version that it saw. The client would then miss the
+/// remaining objects with that version.
 struct TransactionPacking {
-    /// The order of the trees. A tree has the rank of its last member, unless it has a namespace, a definition
-    /// or a ServiceAccount.
+    /// The order in which trees are written. A tree has the highest rank of its members, with two exceptions: a tree
+    /// with a namespace or a definition comes first, and a tree with a ServiceAccount comes no later than `custom`.
     private enum Rank: Comparable {
         case container
-        /// Controllers make some of these as soon as they see a namespace, so they go into its transaction if they fit.
+        /// The objects that controllers create as soon as they see a namespace. They share its transaction if they fit.
         case madeAnew
         /// Kubernetes deletes a token whose account is missing.
         case account
@@ -47,7 +48,7 @@ struct TransactionPacking {
         "cronjobs", "horizontalpodautoscalers",
     ]
 
-    /// The places of the objects in `UndeleteSelection.objects`.
+    /// The objects of each transaction, as indices into `UndeleteSelection.objects`.
     private(set) var transactions: [[Int]] = []
     /// The topmost owners of the trees that are too large for one transaction.
     private(set) var splitOwners: [Int] = []
@@ -62,14 +63,17 @@ struct TransactionPacking {
         func fits(count: Int, bytes: Int) -> Bool {
             count <= limits.operationsMax && bytes + Self.headerBytes <= limits.bytesMax
         }
+
         var waiting = Self.trees(among: members, selection).reversed().map { (tree: $0, isWhole: true) }
         func paths(_ tree: [Int]) -> [String] { tree.compactMap { objects[$0].location?.resource.path } }
         let numerous = Set(Dictionary(grouping: paths(members)) { $0 }.filter { $1.count > Self.burstMax }.keys)
+
         var bytes = 0
         while let (tree, isWhole) = waiting.popLast() {
             let treeBytes = size(tree)
             if tree.count > 1, !fits(count: tree.count, bytes: treeBytes) {
-                // Its top comes first, so that no dependent is ever without its owner.
+                // The tree must be split. Its topmost owner comes first, so that no dependent is ever without its
+                // owner.
                 let top = tree[0]
                 if isWhole { splitOwners.append(top) }
                 let below = Self.trees(among: Array(tree.dropFirst()), selection)
@@ -102,18 +106,23 @@ struct TransactionPacking {
                 tree += tied.filter { unvisited.remove($0) != nil }
                 next += 1
             }
+
             let ranks = tree.map { rank(of: selection.objects[$0]) }
             let hasAccount = tree.contains { selection.objects[$0].location?.builtInName == "serviceaccounts" }
             let last = min(ranks.max() ?? .configuration, hasAccount ? .custom : .workload)
             trees.append((ranks.contains(.container) ? .container : last, ownersFirst(tree.sorted(), selection)))
         }
+
         return trees.sorted { ($0.rank, $0.members[0]) < ($1.rank, $1.members[0]) }.map(\.members)
     }
 
+    /// Sorts a tree topologically, so that each object follows all its owners.
     private static func ownersFirst(_ tree: [Int], _ selection: UndeleteSelection) -> [Int] {
         guard tree.count > 1 else { return tree }
+
         var awaited = Dictionary(uniqueKeysWithValues: tree.map { ($0, 0) })
         for index in tree { awaited[index] = selection.parents[index].count { awaited[$0] != nil } }
+
         var ordered = tree.filter { awaited[$0] == 0 }
         var next = 0
         while next < ordered.count {
@@ -123,13 +132,15 @@ struct TransactionPacking {
             }
             next += 1
         }
-        // Objects that own each other have no first one.
+
+        // Objects that own each other in a cycle have no valid order, so they and their dependents come last.
         return ordered + tree.filter { awaited[$0] != 0 }
     }
 
     private static func rank(of object: StoredObject) -> Rank {
         guard let location = object.location else { return .configuration }
         if location.isNamespace || location.isDefinition { return .container }
+
         switch (location.builtInName, location.name) {
         case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): return .madeAnew
         case ("serviceaccounts", _): return .account

@@ -11,17 +11,19 @@ enum Omission: Hashable, Comparable {
     case addressIsTaken(Bytes)
     /// The Service or Node with this key has one of its addresses now.
     case addressIsInUse(String, by: Bytes)
-    /// Of a claim: its volume, which has this key, neither exists nor comes back.
+    /// The claim's volume, which has this key, neither exists nor comes back.
     case volumeIsGone(Bytes)
-    /// Of a claim: its volume is terminating, or belongs to another claim.
+    /// The claim's volume, which has this key, is terminating or belongs to another claim.
     case volumeIsTaken(Bytes)
-    /// Of a volume: its claim, which has this key (empty if unknown), neither exists nor comes back.
+    /// The volume's claim, which has this key (empty if unknown), neither exists nor comes back.
     case claimIsGone(Bytes)
+    /// The volume cannot be read, so its claim and its reclaim policy are unknown.
     case opaqueVolume
 }
 
 /// Decides which keys come back, and in which transactions. It has no I/O.
 struct UndeletePlan {
+    /// What the plan does with one object of the source.
     enum Fate: Equatable {
         case comesBack
         /// The target has the key, and keeps its value.
@@ -34,15 +36,16 @@ struct UndeletePlan {
     let selection: UndeleteSelection
     /// The target's values of `selection.relatedKeys`, as far as it has them.
     let live: [Bytes: StoredObject]
-    /// By the place in `selection.objects`; nil for an object that was not chosen.
+    /// The fate of each object, by its index in `selection.objects`; nil for an object that was not chosen.
     private var fates: [Fate?]
     private(set) var packing = TransactionPacking()
 
-    /// The objects that get their owner references in a later write. Ascending.
+    /// The indices of the objects that get their owner references in a later write, in ascending order.
     ///
-    /// The garbage collector remembers deleted owners, but checks an object against that memory only for a reason. One
-    /// reason is that it sees a dependent of the object before the object itself, which is a matter of chance within a
-    /// transaction. So the middle of a tree comes back without owner references, and gets them when all has been seen.
+    /// The garbage collector caches the UIDs of deleted owners, and deletes an object whose owners it finds in that
+    /// cache. Only some events trigger this check. One is that the collector sees a dependent of the object before the
+    /// object itself, which is a matter of chance within a transaction. An object that has both owners and dependents
+    /// therefore comes back without owner references, and gets them after the collector has seen all objects.
     private(set) var awaitingOwners: [Int] = []
     private let circumstances: TargetFacts
 
@@ -60,12 +63,14 @@ struct UndeletePlan {
         self.selection = selection
         self.live = live
         self.circumstances = circumstances
+
         fates = Array(repeating: nil, count: selection.objects.count)
         for index in selection.chosen { fates[index] = ownFate(of: index) }
         for index in selection.chosen where fates[index] == .comesBack {
             if let omission = containerOmission(of: index) { fates[index] = .leftOut(omission) }
         }
         leaveOutUnsupported()
+
         awaitingOwners = selection.chosen.filter { isEndangeredByCollector($0) || lacksOwners($0) }
         packing = TransactionPacking(
             selection.chosen.filter { fates[$0] == .comesBack }, of: selection, limits: limits)
@@ -77,7 +82,7 @@ struct UndeletePlan {
         return packing.transactions.map { transaction in
             transaction.map { index in
                 var object = selection.objects[index]
-                // Whatever deletes the claim again must not cost the data.
+                // If something deletes the claim again, the volume's data must survive.
                 if object.relations?.erasesData == true { object = object.edited(.retainVolume) ?? object }
                 if object.isTerminating { object = object.edited(.endTermination) ?? object }
                 return detached.contains(index) ? object.edited(.removeOwners) ?? object : object
@@ -123,8 +128,9 @@ struct UndeletePlan {
         return groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 
-    /// True if a key stays away that would come back after its namespace, its definition or its owner, or with a free
-    /// address. Keys that are left out on purpose do not count, and neither do their dependents.
+    /// True if a key is left out because of an obstacle that the user could remove, such as a missing namespace,
+    /// definition or owner, or an address in use. Keys that are left out on purpose do not count, and neither do their
+    /// dependents.
     var hasBlockedKeys: Bool {
         selection.chosen.contains { index in
             switch fates[index] {
@@ -140,7 +146,8 @@ struct UndeletePlan {
 
     func fate(of key: Bytes) -> Fate? { selection.index(of: key).flatMap { fates[$0] } }
 
-    /// The objects near the scope that are gone too, and whose owners cannot be read.
+    /// The missing objects that were not chosen, but may be dependents of chosen ones, because their owners cannot be
+    /// read.
     var opaqueOthers: [StoredObject] {
         zip(selection.objects, fates).filter { object, fate in
             fate == nil && object.isOpaque && object.value != nil && !object.isInTarget
@@ -148,8 +155,8 @@ struct UndeletePlan {
         .map(\.0)
     }
 
-    /// The part of a transaction that remains after others have created some of its keys. A Service goes with its
-    /// address, because two Services must not have the same one.
+    /// The part of a transaction that remains after other clients have created some of its keys. If another Service has
+    /// taken an IPAddress, its old Service is dropped too, because two Services must not share an address.
     static func remainder(
         of transaction: [StoredObject], besides created: [StoredObject], in registry: Registry
     ) -> [StoredObject] {
@@ -161,7 +168,9 @@ struct UndeletePlan {
             else { continue }
             dropped.insert(registry.serviceKey(service))
         }
-        // Whatever others have created in the place of a claim or a volume is not the partner of the old one.
+
+        // If another object has replaced a claim or a volume, the volume or claim that was bound to the old one is
+        // dropped.
         let foreign = transaction.filter { object in now[object.key].map { !$0.mayBe(object) } ?? false }
         for object in foreign { dropped.formUnion(partners(of: object, in: transaction, registry)) }
         return remainder(of: transaction, without: dropped, in: registry)
@@ -186,27 +195,34 @@ struct UndeletePlan {
         }.map(\.key)
     }
 
+    /// The fate of an object before the fates of its namespace, definition, owners and bound volume or claim are
+    /// considered.
     private func ownFate(of index: Int) -> Fate {
         let object = selection.objects[index]
         if let now = live[object.key] { return now.mayBe(object) ? .exists : .replaced }
         if let transience = object.transience { return .leftOut(transience) }
+
         // A volume that was deleted before its claim stays terminating as long as the claim exists.
         if object.isTerminating, object.relations?.claimUID == nil { return .leftOut(.terminating) }
         if object.isVolume, object.isOpaque, !circumstances.allowsUnreadable { return .leftOut(.opaqueVolume) }
+
         let isNamed = !selection.scope.isPrefix && selection.scope.key == object.key
         if object.isOpaque, object.location?.builtInName == "pods", !isNamed { return .leftOut(.opaquePod) }
+
         for child in selection.children[index].map({ selection.objects[$0] }) {
             guard let service = child.relations?.service, let now = live[child.key], now.relations?.service != service
             else { continue }
             return .leftOut(.addressIsTaken(child.key))
         }
+
         if let conflict = circumstances.addresses.conflict(with: object) {
             return .leftOut(.addressIsInUse(conflict.address, by: conflict.holder))
         }
         return .comesBack
     }
 
-    /// A store that had no key for the namespace or the definition does not need one now.
+    /// The reason to leave an object out because of its namespace or definition. If the source has no key for the
+    /// namespace or the definition, the target does not need one either.
     private func containerOmission(of index: Int) -> Omission? {
         for key in selection.scope.registry.containers(of: selection.objects[index].location) {
             if let now = live[key] {
@@ -218,6 +234,8 @@ struct UndeletePlan {
         return nil
     }
 
+    /// Leaves out the objects that would lack their owners, their volume or their claim, and in turn their dependents.
+    ///
     /// The garbage collector deletes an object whose owners are all gone, and then its dependents. A claim without its
     /// volume is lost, and a volume without its claim is released.
     private mutating func leaveOutUnsupported() {
@@ -225,21 +243,25 @@ struct UndeletePlan {
         while let index = waiting.popLast() {
             guard fates[index] == .comesBack, let omission = isOrphan(index) ? .ownerIsGone : partnerOmission(of: index)
             else { continue }
+
             fates[index] = .leftOut(omission)
             waiting += selection.children[index] + selection.parents[index].filter { selection.objects[$0].isClaim }
             if let partner = selection.partnerKey(of: index).flatMap(selection.index(of:)) { waiting.append(partner) }
         }
     }
 
+    /// The reason to leave out a volume because of its claim, or a claim because of its volume; nil if there is none.
     private func partnerOmission(of index: Int) -> Omission? {
         let object = selection.objects[index]
         let key = selection.partnerKey(of: index)
         let coming = key.flatMap(selection.index(of:)).flatMap { fates[$0] == .comesBack ? selection.objects[$0] : nil }
         let partner = key.flatMap { live[$0] } ?? coming
         let isLeaving = key.flatMap { live[$0] }?.isTerminating == true
+
         if let uid = object.relations?.claimUID {
             return partner?.mayHave(uid: uid) == true && !isLeaving ? nil : .claimIsGone(key ?? Bytes())
         }
+
         guard let key else { return nil }
         guard let volume = partner else { return .volumeIsGone(key) }
         let isOwn =
@@ -250,13 +272,17 @@ struct UndeletePlan {
 
     private func hasOwners(_ index: Int) -> Bool { selection.objects[index].relations?.ownerUIDs.isEmpty == false }
 
-    /// Besides the middle of a tree, the collector checks the dependents of a cluster-wide owner that it has not seen yet,
-    /// and those of an owner whose kind the API server does not serve yet.
+    /// True if the garbage collector might delete the object if it came back with its owner references.
+    ///
+    /// The collector may check an object that has both owners and dependents (see `awaitingOwners`). It also checks the
+    /// dependents of a cluster-wide owner that it has not seen yet, and of an owner whose kind is not served yet.
     private func isEndangeredByCollector(_ index: Int) -> Bool {
         guard circumstances.hasGarbageCollector, fates[index] == .comesBack, hasOwners(index) else { return false }
+
         let parents = selection.parents[index]
         let isMiddle = selection.children[index].contains { fates[$0] == .comesBack && hasOwners($0) }
         if isMiddle, parents.contains(where: hasReturned) { return true }
+
         let isNamespaced = selection.objects[index].location?.namespace != nil
         return parents.contains { parent in
             guard fates[parent] == .comesBack, let location = selection.objects[parent].location else { return false }
@@ -277,9 +303,11 @@ struct UndeletePlan {
         let object = selection.objects[index]
         let parents = selection.parents[index]
         let owners = Set(object.relations?.ownerUIDs ?? [])
+
         // An owner that the source does not show may be an encrypted object, which may exist.
         guard !parents.isEmpty, parents.count >= owners.count else { return false }
         if owners.isEmpty, object.isVolume { return false }
+
         return !parents.contains { parent in
             if fates[parent] == .comesBack { return true }
             guard let now = live[selection.objects[parent].key] else { return false }

@@ -1,12 +1,14 @@
 import MartletPrimitives
 import RemoteStore
 
-/// The objects of the source that belong to a scope, and their ties. Objects are named by their place in `objects`.
+/// The objects of the source that belong to a scope, and their relations. An object is identified by its index in
+/// `objects`.
 struct UndeleteSelection {
     let scope: UndeleteScope
     /// The state of the source, in the order of the keys.
     let objects: [StoredObject]
-    /// The scope's own objects, their dependents, and the cluster-wide keys that go with them. Ascending.
+    /// The indices of the scope's objects, their dependents, and the cluster-wide objects that they need, in ascending
+    /// order.
     private(set) var chosen: [Int] = []
     /// For each object: its owners, the claim of a volume, or the Service of an address.
     private(set) var parents: [[Int]]
@@ -56,12 +58,14 @@ struct UndeleteSelection {
         for (index, object) in objects.enumerated() {
             if let uid = object.relations?.uid, !uid.isEmpty { byUID[uid] = index }
         }
+
         for (index, object) in objects.enumerated() {
             guard let relations = object.relations else { continue }
             let service = relations.service.flatMap { byKey[scope.registry.serviceKey($0)] }
             let named = relations.claim.flatMap { byKey[scope.registry.claimKey($0)] }
             let claim = relations.claimUID.flatMap { byUID[$0] } ?? named.flatMap { objects[$0].isOpaque ? $0 : nil }
             let holders = [claim, service].compactMap { $0 }
+
             parents[index] = Set(relations.ownerUIDs.compactMap { byUID[$0] } + holders).subtracting([index]).sorted()
             for parent in parents[index] { children[parent].append(index) }
         }
@@ -70,16 +74,20 @@ struct UndeleteSelection {
     private mutating func choose() {
         var waiting = objects.indices.filter { scope.contains(objects[$0].key, at: objects[$0].location) }
         var found = Set(waiting)
-        // The objects under a prefix mean nothing without their definition.
+
+        // Custom objects under a prefix are useless without their definition, so the definition is chosen too.
         let hasDefinitions = scope.isPrefix && scope.deletion == nil
         let definitions =
             hasDefinitions ? waiting.flatMap(containers).filter { objects[$0].location?.isDefinition == true } : []
+
         while let index = waiting.popLast() {
-            // A volume that names a claim without its UID, or names none, is no child of the claim that names it.
+            // A volume that does not record its claim's UID is not a child of the claim, so the binding is followed
+            // separately.
             let partner = [partnerKey(of: index).flatMap { byKey[$0] }].compactMap { $0 }
                 .filter { objects[index].isClaim || parents[index].contains($0) }
             waiting += (children[index] + partner).filter { found.insert($0).inserted }
         }
+
         chosen = found.union(definitions).sorted()
     }
 }

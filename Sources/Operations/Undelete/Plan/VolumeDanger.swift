@@ -32,6 +32,7 @@ struct VolumeDanger {
             return volume.isTerminating || keys.contains { live[$0]?.isTerminating == true }
         }
         guard !doomed.isEmpty else { return nil }
+
         let commands = doomed.map {
             "  \(Self.retainCommand($0.location?.name ?? ""))  # claim \($0.relations?.claim ?? "")"
         }
@@ -41,7 +42,7 @@ struct VolumeDanger {
         return ([heading] + commands).joined(separator: "\n")
     }
 
-    /// What must precede the advice to wait for a deletion.
+    /// The advice to protect volumes, which must precede any advice to wait for a deletion. It may be empty.
     func precaution(hasWarned: Bool) -> String {
         if hasOpaqueVolumes {
             return "The volumes cannot be read here, and may be erased with their claims. First find them with "
@@ -50,18 +51,19 @@ struct VolumeDanger {
         return hasWarned ? "First keep the volumes that are named above. " : ""
     }
 
-    /// What must precede the advice to end a deletion. The garbage collector then deletes the dependents, and those may
-    /// be claims.
+    /// The advice to protect volumes, which must precede any advice to remove finalizers. Once the finalizers are gone,
+    /// the garbage collector deletes the object's dependents, which may include claims.
     func precautionForDependents(live: [Bytes: StoredObject]) -> String {
         let owned = erasable.filter { volume in
             holders(of: volume).first.flatMap { live[$0]?.relations?.ownerUIDs.isEmpty } == false
         }
         guard !owned.isEmpty else { return "" }
+
         let commands = owned.map { "  \(Self.retainCommand($0.location?.name ?? ""))\n" }
         return "A claim goes with its owner, so keep the volumes of the claims that have one:\n" + commands.joined()
     }
 
-    /// The claim, and then its namespace.
+    /// The key of the volume's claim, followed by the key of the claim's namespace.
     private func holders(of volume: StoredObject) -> [Bytes] {
         guard let key = volume.relations?.claim.map(registry.claimKey) else { return [] }
         return [key] + registry.containers(of: registry.location(of: key))

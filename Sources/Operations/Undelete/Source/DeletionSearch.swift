@@ -2,7 +2,7 @@ import MartletBackups
 import MartletPrimitives
 import RemoteStore
 
-/// The revision that serves all keys, and the reason for it.
+/// The revision of the source from which all keys are restored, and the reason why it was chosen.
 struct SourceChoice: Equatable {
     enum Reason: Equatable {
         /// The deletion began with the next revision, at this time.
@@ -15,8 +15,9 @@ struct SourceChoice: Equatable {
 
     var revision: Int64
     var reason: Reason
-    /// For a prefix: the number of missing keys that went before this deletion, and the revision before the last of them.
+    /// For a prefix, the number of missing keys that were deleted before this deletion.
     var earlierCount = 0
+    /// The revision before the last of those earlier deletions; 0 if there is none, or if the source lacks it.
     var earlierRevision: Int64 = 0
     /// For a prefix: true if the deletion may have begun before the history that was read.
     var mayBeginEarlier = false
@@ -50,6 +51,7 @@ struct DeletionSearch {
         var isOpaque = false
     }
 
+    /// A lifetime whose deletion has begun. `finished` is `Int64.max` if the key is still terminating.
     private struct Ending {
         let id: LifetimeID
         let lifetime: Lifetime
@@ -83,19 +85,22 @@ struct DeletionSearch {
             lifetimes[id]?.deleted = record.revision
             return noteEnding(of: id, at: record.revision, seconds: record.seconds)
         }
+
         let id = LifetimeID(key: record.key, createRevision: record.createRevision)
         let object = StoredObject(record, in: scope.registry)
-        // Such keys go all the time, and would hide the accident.
+        // Transient keys, such as Events, are deleted all the time, and would hide the accidental deletion.
         if scope.isPrefix, object.transience != nil {
             lifetimes[id] = nil
             open[record.key] = nil
             return
         }
+
         open[record.key] = record.createRevision
         var lifetime = lifetimes[id] ?? Lifetime()
         lifetime.isOpaque = object.isOpaque
         if !object.isTerminating { lifetime.lastChange = max(lifetime.lastChange, record.revision) }
         lifetimes[id] = lifetime
+
         if object.isTerminating {
             noteEnding(of: id, at: record.revision, seconds: record.seconds ?? object.relations?.deletionSeconds)
         }
@@ -103,47 +108,55 @@ struct DeletionSearch {
 
     /// Ends a part, in which the states of these revisions can be read.
     ///
-    /// - Parameter startSeconds: The time of the first of them, if it is known.
+    /// - Parameter startSeconds: The time of the part's first revision, if it is known.
     mutating func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int? = nil) {
         for (key, created) in open {
             let id = LifetimeID(key: key, createRevision: created)
             let seen = lifetimes[id]?.seenThrough ?? 0
             lifetimes[id]?.seenThrough = max(seen, revisions.upperBound)
         }
+
         open = [:]
         parts.append(revisions)
         oldestSeconds = startSeconds
     }
 
-    /// Returns nil if the parts so far do not suffice.
+    /// The revision to restore from; nil if the parts so far do not suffice.
     func choice() throws(UndeleteError) -> SourceChoice? {
         guard !parts.isEmpty else { return nil }
         if let limit {
             guard readable(through: limit) == limit else { return nil }
             if scope.isPrefix || existsWhole(at: limit) { return SourceChoice(revision: limit, reason: .named) }
         }
+
         let all = lifetimes.compactMap { ending(of: $0.key, $0.value) }
             .sorted { ($0.began, $0.id.key) > ($1.began, $1.id.key) }
         let own = all.filter { scope.names($0.id.key) }
         guard !own.isEmpty else { return nil }
-        // The deletion of a namespace or a definition stands alone: it neither extends a run, nor is a part of one.
+
+        // A run is a series of deletions that count as one accident. Keys that were deleted with their namespace or
+        // definition are never part of a run.
         let byKey = Dictionary(grouping: all, by: \.id.key)
         let around = container(of: own[0], among: byKey)
         let loose = own.prefix { container(of: $0, among: byKey) == nil }
         let count = scope.isPrefix && around == nil ? Self.latestRun(in: Array(loose)) : 1
         let first = own[count - 1]
+
         if scope.isContainer, first.lifetime.isOpaque, first.lifetime.deleted != nil {
             throw .failure(
                 "\(scope.title) was gone at revision \(first.finished), but its value cannot be read, so it is unknown "
                     + "when its deletion began: name a moment before that with --to-revision or --to-time")
         }
+
         let start = around ?? first
         guard let revision = readable(through: start.began - 1) else { return nil }
         guard scope.isPrefix || revision >= first.id.createRevision else { return nil }
+
         let isSeen = start.lifetime.began == revision + 1
         var choice = SourceChoice(
             revision: revision, reason: isSeen ? .deletion(seconds: start.lifetime.beganSeconds) : .unseenDeletion)
         guard scope.isPrefix else { return choice }
+
         let earlier = own.filter { $0.began <= revision && live[$0.id.key] == nil }
         choice.earlierCount = Set(earlier.map(\.id.key)).count
         choice.earlierRevision = earlier.first.flatMap { readable(through: $0.began - 1) } ?? 0
@@ -161,9 +174,11 @@ struct DeletionSearch {
         if let limit, readable(through: limit) != limit {
             return .failure("\(source) lacks revision \(limit); the last one before it is \(newest)")
         }
+
         if lifetimes.contains(where: { scope.names($0.key.key) && ending(of: $0.key, $0.value) != nil }) {
             return .failure("\(source) has no state of \(scope.title) from before the deletion began. \(advice)")
         }
+
         let hasObjects = scope.isContainer && live[scope.key] != nil
         return .failure(
             "\(source) shows no deletion of \(scope.title) in the revisions \(oldest) to \(newest). "
@@ -194,29 +209,33 @@ struct DeletionSearch {
     private func ending(of id: LifetimeID, _ lifetime: Lifetime) -> Ending? {
         var finished = lifetime.deleted
         if finished == nil {
-            // A key that is missing in the next part, or in the target, went in between.
+            // A key that is missing in the next part, or in the target, was deleted in between.
             let next = parts.filter { $0.upperBound > lifetime.seenThrough }.map(\.lowerBound).min()
             let isGone = next != nil || limit == nil && live[id.key] != id.createRevision
             if isGone { finished = max(next ?? 0, lifetime.seenThrough + 1) }
         }
+
         guard let began = lifetime.began ?? finished else { return nil }
         return Ending(id: id, lifetime: lifetime, began: began, finished: finished ?? .max)
     }
 
-    /// The ending of the namespace or definition that took a key with it; the earlier one if both did.
+    /// The ending of the namespace or definition with which a key was deleted; the earlier ending if both apply.
     private func container(of ending: Ending, among all: [Bytes: [Ending]]) -> Ending? {
         scope.registry.containers(of: scope.registry.location(of: ending.id.key)).flatMap { all[$0] ?? [] }
             .filter { $0.began < ending.began && ending.began <= $0.finished }.min { $0.began < $1.began }
     }
 
-    /// The number of endings that make up the latest deletion under a prefix. A request that deletes several keys is
-    /// one deletion. Single keys belong together until there is a pause, or until the revision before them would lack a
-    /// change of a key that went later.
+    /// The number of endings that make up the latest deletion under a prefix.
+    ///
+    /// A request that deletes several keys is one deletion by itself. Deletions of single keys form a run, which
+    /// extends backwards until there is a pause. The run also stops where restoring from an earlier revision would lose
+    /// a change to one of its keys.
     ///
     /// - Parameter endings: At least one, the latest first.
     private static func latestRun(in endings: [Ending]) -> Int {
         let together = endings.prefix { $0.began == endings[0].began }.count
         if together > 1 || endings[0].lifetime.began == nil { return together }
+
         var lastChange = endings[0].lifetime.lastChange
         for index in endings.indices.dropFirst() {
             let ending = endings[index]

@@ -5,7 +5,7 @@ import RemoteStore
 /// Gets the history of a source in parts, the newest part first, until it has enough. Parts may overlap, and there may be
 /// gaps between them.
 protocol HistoryReader {
-    /// The prefixes of the keys that it needs. None of them begins with another.
+    /// The prefixes of the keys that the reader needs. No prefix begins with another.
     var prefixes: [Bytes] { get }
 
     /// Adds a key of the state at which a part begins, or the next change in that part.
@@ -13,9 +13,11 @@ protocol HistoryReader {
 
     /// Ends a part, in which the states of these revisions can be read.
     ///
-    /// - Parameter startSeconds: The time of the first of them, if it is known.
+    /// - Parameter startSeconds: The time of the part's first revision, if it is known.
     mutating func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int?)
 
+    /// True if the source should continue with the next older part.
+    ///
     /// - Parameters:
     ///   - isAdjacent: True if the older part leads to the last one without a gap.
     ///   - seconds: The time at which the last part began.
@@ -31,7 +33,8 @@ protocol HistoryReader {
 /// Looks for the latest deletion of a scope, and notes what else was deleted.
 struct ScopeReader: HistoryReader {
     let prefixes: [Bytes]
-    /// Nil for a named moment, and for keys that are not Kubernetes'.
+    /// The deletions of all objects; nil if the user has named a moment, or if the scope is outside of Kubernetes'
+    /// keys.
     private(set) var log: DeletionLog?
     private var search: DeletionSearch
     private let watched: [Bytes]

@@ -25,12 +25,12 @@ package struct UndeleteSource {
         case backups(BackupArchive, address: String)
     }
 
-    /// The place in the backups at which a search begins, to go backwards.
+    /// The point in the backups from which a search goes backwards.
     private struct End {
         let chain: BackupChain
         /// Nil for the chain's last revision.
         var limit: Int64?
-        /// The search goes on in the histories from which the chain's was restored.
+        /// The histories from which the chain's history was restored. The search continues in them.
         var ancestors: [Ancestor] = []
     }
 
@@ -117,8 +117,10 @@ package struct UndeleteSource {
             try await target.forEachRecord(prefixes: prefixes, in: oldest...newest) { reader.add($0) }
             reader.endPart(oldest...newest, startSeconds: nil)
         }
+
         guard let choice = try choice(of: reader, advice: "Older revisions are in backups and snapshots: use --from")
         else { return nil }
+
         target.progress.update("reading the objects")
         try await target.forEachRecord(prefixes: areas, in: choice.revision...choice.revision, body)
         return SourceState(title: title, flags: flags, choice: choice)
@@ -133,6 +135,7 @@ package struct UndeleteSource {
             try store.forEachRecord(prefixes: prefixes, in: oldest...newest) { reader.add($0) }
             reader.endPart(oldest...newest, startSeconds: nil)
         }
+
         guard let choice = try choice(of: reader, advice: "Try another snapshot") else { return nil }
         try store.forEachKey(prefixes: areas, at: choice.revision, body)
         return SourceState(title: title, flags: flags, choice: choice)
@@ -151,24 +154,30 @@ package struct UndeleteSource {
             {
                 break
             }
+
             let found = try archive.forEachRecord(in: stretch, prefixes: prefixes, through: end.limit, warn: warn) {
                 reader.add($0)
             }
             guard let revisions = found else { continue }
+
             reader.endPart(
                 revisions, startSeconds: revisions.lowerBound == stretch.start.revision ? stretch.start.seconds : nil)
             read.append((stretch, revisions))
+
             guard let gap = stretch.gap, end.limit.map(revisions.contains) != true else { continue }
-            // The lost piece may have later versions of the keys, so the user decides whether the older ones will do.
+            // The missing backup file may have had later versions of the keys, so the user must decide whether to
+            // accept the older ones.
             if let choice = try reader.choice(), choice.reason == .unseenDeletion {
                 throw UndeleteError.failure("\(gap). --to-revision \(choice.revision) takes the state before it")
             }
             warn(gap)
         }
+
         let advice = "`backup list` shows what is there, and --history chooses another history"
         guard let choice = try choice(of: reader, advice: advice),
             let stretch = read.first(where: { $0.revisions.contains(choice.revision) })?.stretch
         else { return nil }
+
         let seconds = try archive.forEachKey(in: stretch, prefixes: areas, at: choice.revision, warn: warn, body)
         return SourceState(title: title, flags: flags, choice: choice, seconds: seconds)
     }
@@ -189,12 +198,14 @@ package struct UndeleteSource {
             let chain = try BackupChoice(target, among: chains).chain
             return End(chain: chain, limit: revision, ancestors: archive.ancestors(of: chain))
         }
+
         guard let toRevision else {
             var ancestors: [Ancestor] = []
             let chain = try BackupTarget.newest.chain(among: chains) { chain in
                 ancestors = archive.ancestors(of: chain)
                 return ancestors
             }
+
             let known: [UInt64?] = [chain.history] + ancestors.map(\.history)
             if archive.histories.contains(where: { !known.contains($0.id) }) {
                 warn(
@@ -203,11 +214,13 @@ package struct UndeleteSource {
             }
             return End(chain: chain, ancestors: ancestors)
         }
-        // A snapshot on its own has the revisions since its last compaction too.
+
+        // A snapshot without incremental files also contains the revisions since its last compaction.
         let later = chains.filter { $0.end.revision >= toRevision }.min { $0.end.revision < $1.end.revision }
         if let later, archive.histories.count == 1, chains.allSatisfy({ $0.id == nil }) {
             return End(chain: later, limit: toRevision)
         }
+
         let chain = try BackupChoice(.revision(toRevision), among: chains).chain
         return End(chain: chain, limit: toRevision, ancestors: archive.ancestors(of: chain))
     }

@@ -53,12 +53,14 @@ package struct UndeleteTarget {
         request.revision = revision
         request.keysOnly = keysOnly
         request.limit = keysOnly ? Self.pageKeys : Self.pageValues
+
         while true {
             let page = try await client.range(request)
             if request.revision == 0 { request.revision = page.header.revision }
             guard page.kvs.allSatisfy({ body(KeyRecord($0)) }), page.more, let last = page.kvs.last else {
                 return request.revision
             }
+
             request.key = last.key + [0]
             // etcd counts the rest of the range for each page, so small pages of small values would take quadratic time.
             let bytes = page.kvs.reduce(0) { $0 + $1.value.count }
@@ -74,11 +76,12 @@ package struct UndeleteTarget {
         request.key = Data(prefix.array)
         request.rangeEnd = Data(KeyRange.prefixEnd(prefix.array))
         request.minModRevision = revision + 1
+
         let response = try await client.range(request)
         return (response.kvs.map { StoredObject(KeyRecord($0), in: registry) }, response.header.revision)
     }
 
-    /// The addresses in use, as far as these objects could have them too.
+    /// The target's addresses that could conflict with the addresses of these objects.
     func addresses(besides objects: [StoredObject]) async throws -> AddressBook {
         var book = AddressBook()
         for prefix in AddressBook.prefixes(for: objects, in: registry) {
@@ -98,6 +101,7 @@ package struct UndeleteTarget {
             progress.update("reading the store", done: start, total: keys.count, unit: "keys")
             var request = Etcdserverpb_TxnRequest()
             request.success = keys[start...].prefix(count).map(Self.reading)
+
             do {
                 for object in objects(in: try await client.txn(request)) { found[object.key] = object }
             } catch {
@@ -118,6 +122,7 @@ package struct UndeleteTarget {
             compare.result = .equal
             compare.modRevision = expected
             request.compare.append(compare)
+
             var put = Etcdserverpb_RequestOp()
             put.requestPut.key = compare.key
             guard let value = object.value else { preconditionFailure("\(object.key) was planned without its value") }
@@ -125,11 +130,12 @@ package struct UndeleteTarget {
             request.success.append(put)
             request.failure.append(Self.reading(object.key))
         }
+
         let response = try await client.txn(request)
         return response.succeeded ? .written(revision: response.header.revision) : .refused(objects(in: response))
     }
 
-    /// Reads as many of the target's objects as it takes to judge the formats of these.
+    /// Reads enough of the target's objects to judge whether its API server can read the formats of the given objects.
     func readability(of objects: [StoredObject]) async throws -> Readability {
         var readability = Readability(of: objects, in: registry)
         progress.update("checking the formats")
@@ -156,17 +162,19 @@ package struct UndeleteTarget {
 
     // MARK: History
 
-    /// The oldest revision whose state can be read. Only a watch tells it, when it is refused.
+    /// The oldest revision whose state can be read. The server reports it only when it refuses a watch of an older one.
     func oldestRevision(of key: Bytes) async throws -> Int64 {
         var request = Etcdserverpb_RangeRequest()
         request.key = Data(key.array)
         request.revision = 1
+
         do {
             _ = try await client.range(request)
             return 1
         } catch {
             guard error.code == .outOfRange else { throw error }
         }
+
         var oldest: Int64 = 1
         try await watch(from: 1) { response in
             oldest = response.compactRevision
@@ -183,6 +191,7 @@ package struct UndeleteTarget {
                 return true
             }
         }
+
         guard revisions.count > 1 else { return }
         var reached = revisions.lowerBound
         try await watch(from: reached + 1) { response in
@@ -190,14 +199,17 @@ package struct UndeleteTarget {
                 throw UndeleteError.failure(
                     "the store's history was compacted while it was read: try again, or use --from")
             }
+
             for event in response.events {
                 reached = event.kv.modRevision
                 guard reached <= revisions.upperBound else { return false }
                 guard prefixes.contains(where: { event.kv.key.starts(with: $0.array) }) else { continue }
+
                 var record = KeyRecord(event.kv)
                 if event.type == .delete { record.value = nil }
                 body(record)
             }
+
             let done = Int(reached - revisions.lowerBound)
             progress.update("reading the history", done: done, total: revisions.count - 1, unit: "revisions")
             return reached < revisions.upperBound || response.fragment
@@ -212,8 +224,10 @@ package struct UndeleteTarget {
         request.rangeEnd = Data([0])
         request.startRevision = revision
         request.fragment = true
+
         let stream = try await client.watch(request, requiresLeader: true)
         defer { stream.cancel() }
+
         for try await response in stream {
             if response.canceled, response.compactRevision == 0 {
                 throw UndeleteError.failure(

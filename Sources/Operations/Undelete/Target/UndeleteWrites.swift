@@ -4,7 +4,7 @@ package import MartletPrimitives
 import MartletTransport
 import RemoteStore
 
-/// Carries out the transactions of a plan, and finds out what has become of the keys.
+/// Runs the transactions of a plan, and finds out what has become of the keys.
 package struct UndeleteWrites {
     /// The garbage collector sends about 20 requests a second, and one for each owner that it has not seen yet.
     private static let nanosecondsPerOwner: Int64 = 50_000_000
@@ -22,8 +22,9 @@ package struct UndeleteWrites {
     private(set) var removals: [(key: Bytes, cause: RemovalCause)] = []
 
     package var removed: [Bytes] { removals.map(\.key) }
-    /// Those of `removed` that went in the ordinary work of their controllers.
+    /// The removed keys that controllers deleted in their ordinary work.
     package var tidied: [Bytes] { removals.filter { $0.cause == .ordinary }.map(\.key) }
+    /// The removed keys that should have stayed.
     package var lost: [Bytes] { removals.filter { $0.cause != .ordinary }.map(\.key) }
 
     /// - Parameter revision: A revision at which the plan's addresses were not in use.
@@ -33,14 +34,17 @@ package struct UndeleteWrites {
         let total = transactions.reduce(0) { $0 + $1.count }
         var inUse = AddressBook()
         var checked: [Bytes: Int64] = [:]
+
         for transaction in transactions {
             target.progress.update("writing", done: written.count + dropped.count, total: total, unit: "keys")
             do throws(ClientError) {
+                // Other Services and Nodes may have taken addresses since the plan was computed.
                 for prefix in AddressBook.prefixes(for: transaction, in: target.registry) {
                     let news = try await target.objects(withPrefix: prefix, changedAfter: checked[prefix] ?? revision)
                     for object in news.objects { inUse.add(object) }
                     checked[prefix] = news.revision
                 }
+
                 let taken = Set(transaction.filter { inUse.conflict(with: $0) != nil }.map(\.key))
                 let free = UndeletePlan.remainder(of: transaction, without: taken, in: target.registry)
                 try await write(keeping(free, of: transaction), on: target)
@@ -53,13 +57,16 @@ package struct UndeleteWrites {
         }
     }
 
-    /// Gives the objects that were written without their owner references those references, once the garbage collector
-    /// has seen all objects. An object whose owners are gone again stays without them, because it would be deleted.
+    /// Restores the owner references of the objects that were written without them, once the garbage collector has had
+    /// time to see all objects. An object whose owners are gone again gets no references, because they would cause its
+    /// deletion.
     mutating func attachOwners(of plan: UndeletePlan, on target: UndeleteTarget, after pause: GoDuration) async throws {
         guard !plan.awaitingOwners.isEmpty else { return }
+
         let backlog = Int64(plan.returningOwners.count) * Self.nanosecondsPerOwner
         let least = max(pause.nanoseconds, GoDuration.seconds(2).nanoseconds)
         try await target.waitForControllers(GoDuration(nanoseconds: max(least, backlog)))
+
         for index in plan.awaitingOwners {
             let owners = plan.selection.parents[index].map { plan.selection.objects[$0] }
             try await attach(plan.selection.objects[index], to: owners, on: target)
@@ -79,9 +86,10 @@ package struct UndeleteWrites {
     {
         for _ in 0..<Self.attemptsMax {
             let now = try await target.read([old.key] + owners.map(\.key))
-            // Its owner's controller may have adopted it.
+            // Nothing is left to do if the object is gone again, or if its owner's controller has already adopted it.
             guard let current = now[old.key], current.continues(old), current.relations?.ownerUIDs.isEmpty ?? true
             else { return }
+
             guard owners.contains(where: { now[$0.key]?.continues($0) == true }), let value = old.value,
                 let changed = current.edited(.takeOwners(from: value.array))
             else { break }
@@ -89,9 +97,11 @@ package struct UndeleteWrites {
                 return attached.append(old.key)
             }
         }
+
         unattached.append(old.key)
     }
 
+    /// Creates the keys of a transaction. If other clients have created some of them, tries again with the rest.
     private mutating func write(_ transaction: [StoredObject], on target: UndeleteTarget) async throws(ClientError) {
         // The API server deletes an IPAddress that it sees before its Service, unless it is younger than a minute.
         let seconds = UTCTime.now
@@ -99,6 +109,7 @@ package struct UndeleteWrites {
             guard object.relations?.service != nil else { return object }
             return object.edited(.renewCreation(seconds: seconds, text: UTCTime.text(seconds))) ?? object
         }
+
         while !rest.isEmpty {
             switch try await target.write(rest, ifRevision: 0) {
             case .written(let revision):
