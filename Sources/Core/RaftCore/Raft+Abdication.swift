@@ -9,17 +9,17 @@ extension Raft {
 
         // A member that has just stopped still counts as active, but is no longer replicated to.
         func rank(_ member: MemberID, _ progress: Progress) -> (Int, Int, Int, LogIndex) {
-            (
-                reserves.contains(member) ? 0 : 1, progress.recentlyActive ? 1 : 0,
-                progress.state == .replicate ? 1 : 0, progress.match
-            )
+            let roleRank = reserves.contains(member) ? 0 : 1
+            let activityRank = progress.recentlyActive ? 1 : 0
+            let replicationRank = progress.state == .replicate ? 1 : 0
+            return (roleRank, activityRank, replicationRank, progress.match)
         }
 
         let voters = progress.filter { member, progress in
-            member != id && tracker.configuration.voters.incoming.contains(member)
-                && progress.counts(commit: log.commit)
-                && isEligible(member, progress)
+            let isOtherVoter = member != id && tracker.configuration.voters.incoming.contains(member)
+            return isOtherVoter && progress.counts(commit: log.commit) && isEligible(member, progress)
         }
+
         return voters.max { rank($0.member, $0.progress) < rank($1.member, $1.progress) }?.member ?? .none
     }
 

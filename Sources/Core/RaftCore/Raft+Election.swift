@@ -36,8 +36,8 @@ extension Raft {
         guard role == .follower, leader == member else { return }
         forgetLeader()
 
-        let left = 1 + random.next(in: 0..<max(1, configuration.electionTicks / 3))
-        electionElapsedTicks = max(electionElapsedTicks, randomizedElectionTicks - left)
+        let remainingTicks = 1 + random.next(in: 0..<max(1, configuration.electionTicks / 3))
+        electionElapsedTicks = max(electionElapsedTicks, randomizedElectionTicks - remainingTicks)
     }
 
     mutating func resetElectionTimer() {
@@ -50,10 +50,10 @@ extension Raft {
 
     /// Ends a reserve's wait, because a candidate has a shorter log. That candidate may be the only other voter left.
     private mutating func noteShorterLog() {
-        guard reserves.contains(id), role == .follower,
-            leader == .none || electionElapsedTicks >= configuration.electionTicks
-        else { return }
-        electionElapsedTicks = campaignTicks
+        guard reserves.contains(id), role == .follower else { return }
+
+        let hasLostLeader = leader == .none || electionElapsedTicks >= configuration.electionTicks
+        if hasLostLeader { electionElapsedTicks = campaignTicks }
     }
 
     private var isVoteUnwritten: Bool {
@@ -90,13 +90,24 @@ extension Raft {
         let requestTerm: Term
         if kind == .preElection {
             becomePreCandidate()
-            (request, requestTerm) = (.preVote, nextTerm)
+            request = .preVote
+            requestTerm = nextTerm
         } else {
             becomeCandidate()
-            (request, requestTerm) = (.vote, term)
+            request = .vote
+            requestTerm = term
         }
 
-        let context: Bytes = kind == .transfer ? Message.transferContext : vouches ? Message.vouchContext : Bytes()
+        let context: Bytes
+        if kind == .transfer {
+            context = Message.transferContext
+        } else if vouches {
+            context = Message.vouchContext
+        } else {
+            context = Bytes()
+        }
+
+        // A recovering voter with an empty disk requires this commit index. See `provesNewestState`.
         let commit: LogIndex = vouches && wasInStep ? log.commit : .zero
         for member in tracker.configuration.voters.members where member != id {
             var message = Message(type: request, to: member, term: requestTerm, commit: commit, context: context)
@@ -191,8 +202,10 @@ extension Raft {
 
         let isPreVote = message.type == .preVote
         let response: MessageType = isPreVote ? .preVoteResponse : .voteResponse
-        let canVote =
-            vote == message.from || (vote == .none && leader == .none) || (isPreVote && message.term > term)
+        let isRepeatedVote = vote == message.from
+        let isUndecided = vote == .none && leader == .none
+        let isForFutureTerm = isPreVote && message.term > term
+        let canVote = isRepeatedVote || isUndecided || isForFutureTerm
         guard canVote, log.isUpToDate(last) else {
             refuseVote(response, to: message.from)
             if canVote { noteShorterLog() }

@@ -55,7 +55,7 @@ extension Raft {
 /// Checks invariants between two successive states of one member, as LogCabin does. Call `noteRestart` after a restart.
 /// A test or simulator keeps one per member and calls `check` after every call of the core.
 package struct RaftWitness: Sendable {
-    private struct Past {
+    private struct Observation {
         var term: Term
         var vote: MemberID
         var role: Role
@@ -67,7 +67,7 @@ package struct RaftWitness: Sendable {
         var last: EntryID
     }
 
-    private var past: Past?
+    private var past: Observation?
 
     package init() {}
 
@@ -77,7 +77,7 @@ package struct RaftWitness: Sendable {
     package mutating func check(_ raft: borrowing Raft) {
         raft.checkInvariants()
 
-        let now = Past(
+        let now = Observation(
             term: raft.term, vote: raft.vote, role: raft.role, leader: raft.leader, commit: raft.commit,
             commitTerm: raft.log.terms.term(at: raft.commit), applied: raft.applied, firstIndex: raft.firstIndex,
             last: raft.log.last)
@@ -85,14 +85,14 @@ package struct RaftWitness: Sendable {
         past = now
     }
 
-    private static func compare(_ past: Past, _ now: Past, _ raft: borrowing Raft) {
+    private static func compare(_ past: Observation, _ now: Observation, _ raft: borrowing Raft) {
         invariant(now.term >= past.term, "term went back")
         invariant(now.commit >= past.commit, "commit went back")
         invariant(now.applied >= past.applied, "applied went back")
         invariant(now.firstIndex >= past.firstIndex, "the log's start went back")
 
-        if let here = raft.log.terms.term(at: past.commit), let before = past.commitTerm {
-            invariant(here == before, "a committed entry changed")
+        if let currentTerm = raft.log.terms.term(at: past.commit), let previousTerm = past.commitTerm {
+            invariant(currentTerm == previousTerm, "a committed entry changed")
         }
 
         guard now.term == past.term else { return }

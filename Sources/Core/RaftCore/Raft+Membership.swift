@@ -38,9 +38,9 @@ extension Raft {
     /// Proposes to leave a joint configuration that is to be left automatically, once it is applied. Its entry is empty
     /// and so is never refused for its size.
     mutating func leaveJointIfDue() {
-        guard role == .leader, tracker.configuration.autoLeave, log.applied >= pendingChangeIndex,
-            transferTarget == .none, tracker.progress.position(of: id) != nil
-        else { return }
+        guard role == .leader, tracker.configuration.autoLeave, log.applied >= pendingChangeIndex else { return }
+        let acceptsProposals = transferTarget == .none && tracker.progress.position(of: id) != nil
+        guard acceptsProposals else { return }
 
         let index = log.lastIndex.advanced(by: 1)
         pendingChangeIndex = index

@@ -8,7 +8,8 @@ extension Raft {
     /// True if `ready()` returns any work. Cheap. It can be true once without any work, when log storage cannot read
     /// the entries for a follower yet.
     package var hasReady: Bool {
-        if owesAppends && role == .leader || !outbox.isEmpty || !outboxAfterAppend.isEmpty { return true }
+        let hasMessages = (owesAppends && role == .leader) || !outbox.isEmpty || !outboxAfterAppend.isEmpty
+        if hasMessages { return true }
         if owesTermOrVote || log.hasAppends || softState != emittedSoftState { return true }
         if !readStates.isEmpty || !abortedReads.isEmpty || canStartReadRound { return true }
         return log.hasCommitted(outstandingBytesMax: configuration.applyOutstandingBytesMax)

@@ -40,9 +40,9 @@ extension Raft {
 
         var shared: (from: LogIndex, entries: [Entry])?
         for position in 0..<tracker.progress.count where tracker.progress.members[position] != id {
-            while tracker.progress[at: position].owesAppend(last: log.lastIndex, commit: log.commit),
-                sendAppend(position: position, shared: &shared)
-            {}
+            while tracker.progress[at: position].owesAppend(last: log.lastIndex, commit: log.commit) {
+                guard sendAppend(position: position, shared: &shared) else { break }
+            }
         }
     }
 
@@ -106,9 +106,10 @@ extension Raft {
             return
         }
 
-        let isNews = tracker.progress[at: position].acknowledge(message.index)
+        let hasAdvanced = tracker.progress[at: position].acknowledge(message.index)
         let progress = tracker.progress[at: position]
-        guard isNews || (progress.match == message.index && progress.state == .probe) else { return }
+        let confirmsProbe = progress.match == message.index && progress.state == .probe
+        guard hasAdvanced || confirmsProbe else { return }
 
         switch progress.state {
         case .probe: tracker.progress[at: position].becomeReplicate()

@@ -8,18 +8,27 @@ extension Raft {
         if waitForVotes() { return }
 
         electionElapsedTicks += 1
-        guard role == .leader else {
-            if isPromotable || isRecovering, electionElapsedTicks >= randomizedElectionTicks {
-                if electionElapsedTicks >= campaignTicks, handOverPatienceTicks == 0 {
-                    electionElapsedTicks = 0
-                    campaign()
-                }
-                // This member may be a reserve, or may not campaign before a membership change is applied. It does not
-                // hear the leader either, so it must not refuse other candidates.
-                if role == .follower { leader = .none }
-            }
-            return
+        if role == .leader {
+            tickLeader()
+        } else {
+            handleElectionTimeoutIfDue()
         }
+    }
+
+    private mutating func handleElectionTimeoutIfDue() {
+        guard isPromotable || isRecovering, electionElapsedTicks >= randomizedElectionTicks else { return }
+
+        if electionElapsedTicks >= campaignTicks, handOverPatienceTicks == 0 {
+            electionElapsedTicks = 0
+            campaign()
+        }
+
+        // This member may be a reserve, or may not campaign before a membership change is applied. It does not hear
+        // the leader either, so it must not refuse other candidates.
+        if role == .follower { leader = .none }
+    }
+
+    private mutating func tickLeader() {
         heartbeatElapsedTicks += 1
         if electionElapsedTicks >= configuration.electionTicks {
             electionElapsedTicks = 0
@@ -176,7 +185,8 @@ extension Raft {
 
     private mutating func stepFromLeader(_ message: Message) throws(RaftError) {
         // A term has one leader: this member, or the one that it has heard from.
-        if role == .leader || (leader != .none && leader != message.from) { throw .malformed(message.type) }
+        let isSecondLeader = role == .leader || (leader != .none && leader != message.from)
+        if isSecondLeader { throw .malformed(message.type) }
 
         handOverPatienceTicks = 0
         if role == .follower {

@@ -137,7 +137,10 @@ package struct Raft: ~Copyable {
 
         // A torn write may have kept an entry of a new term and lost the hard state behind it. This member has not
         // voted in that term: a vote is synced before it is sent. The next Ready writes the term.
-        if log.last.term > term { (term, vote) = (log.last.term, .none) }
+        if log.last.term > term {
+            term = log.last.term
+            vote = .none
+        }
 
         emittedSoftState = SoftState(leader: .none, role: .follower)
         resetElectionTimer()

@@ -155,8 +155,8 @@ struct RaftLog {
 
         // The position lies before the terms that are in memory, so the search continues in storage.
         var index = min(index, terms.first.advanced(by: terms.first == .zero ? 0 : -1))
-        while index > compacted.index, let here = try? storage.term(at: index) {
-            if here <= term { return EntryID(term: here, index: index) }
+        while index > compacted.index, let storedTerm = try? storage.term(at: index) {
+            if storedTerm <= term { return EntryID(term: storedTerm, index: index) }
             index = index.advanced(by: -1)
         }
         return EntryID(term: index == compacted.index ? compacted.term : .zero, index: index)

@@ -83,11 +83,15 @@ package struct Progress: Sendable, Hashable {
     /// messages may be lost.
     func owesAppend(last: LogIndex, commit: LogIndex) -> Bool {
         switch state {
-        case .probe: !probesPaused
+        case .probe: return !probesPaused
         case .replicate:
-            sentCommit < min(commit, lastSent)
-                || (match < last && (!probesPaused || (next <= last && !inflights.isFull)))
-        case .snapshot: false
+            let lacksCommitIndex = sentCommit < min(commit, lastSent)
+            if lacksCommitIndex { return true }
+            guard match < last else { return false }
+
+            let canSendEntries = next <= last && !inflights.isFull
+            return !probesPaused || canSendEntries
+        case .snapshot: return false
         }
     }
 
