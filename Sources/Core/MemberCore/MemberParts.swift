@@ -1,12 +1,15 @@
-// One member without threads, sockets or a clock: the replica, the log writer, the state machine and the backend writer,
-// opened by `MemberStart`. Production drives each part by a thread of its own; tests and the simulator drive all
-// of them step by step. Both run this code.
+// MemberCore: the decisions of one member, without threads, sockets or a clock.
 //
-// `DataLayout` names the files of a data directory.
+// Purpose: `MemberStart` opens a data directory, whose files `DataLayout` names, and builds the member's parts: the
+// replica, the log writer, the state machine and the backend writer. Each part is driven by a turn (`ReplicaTurn`,
+// `LogTurn`, `ApplyTurn`, `StoreTurn`), which takes a batch of events and returns actions for its caller to execute.
 //
-// The log records which member owns the directory. A founder's log begins after entry 1 of term 1, the position of the
-// founders' common initial state. A joining member has a log that begins at 0 and an empty store, so it must first
-// receive an image.
+// Owners: each turn owns its part, and its calls never overlap. The server runs the turns on its threads. Tests and the
+// simulator run the same turns step by step.
+//
+// The log records which member owns the directory. A founder is a member that bootstraps the cluster. Its log begins
+// after entry 1 of term 1, the position of the founders' common initial state. A joining member has an empty store and
+// a log that begins at 0, so it must first receive an image: a snapshot of another member's store.
 //
 // Invariant: the backend never holds the effect of an entry that the log has not made durable, because only committed
 // entries are applied and a member commits only what its own log holds.
@@ -27,9 +30,9 @@ package enum Bootstrap {
 
 /// The settings for opening a member.
 package struct MemberOptions: Sendable {
-    /// The member's own folder (`DataLayout.member`).
+    /// The member's own directory (`DataLayout.member`).
     package var dataDirectory: String
-    /// Empty: `wal` inside that folder.
+    /// The log's directory. If it is empty, the log is in `wal` inside `dataDirectory`.
     package var walDirectory = ""
     package var electionTicks = 10
     package var heartbeatTicks = 1
@@ -57,7 +60,7 @@ package struct MemberOptions: Sendable {
 /// Why a member cannot start: one line that names the file.
 package struct StartError: Error, CustomStringConvertible, Sendable {
     package let description: String
-    /// True if the store is damaged or gone, so that another member's could take its place.
+    /// True if the store is damaged or missing, so that a copy of another member's store could replace it.
     package var isLossOfStore = false
     /// True if the member will not start before its operator acts.
     package private(set) var isFinal = false

@@ -35,12 +35,15 @@ package struct AlarmMonitor: Sendable {
         } else if isShort {
             wanted = .raise
         }
+
         guard let wanted else {
             proposed = nil
             return nil
         }
+
         if wanted != proposed { (patience, nextProposal) = (Self.retry, now) }
         guard now >= nextProposal else { return nil }
+
         proposed = wanted
         nextProposal = now + patience
         patience = min(2 * patience, Self.retryMax)

@@ -36,6 +36,7 @@ package struct AppliedView: Equatable, Sendable {
 
     package init(_ stateMachine: StateMachine) {
         let (state, member) = (stateMachine.published.withLock { $0 }, stateMachine.identity.memberID)
+
         appliedIndex = stateMachine.store.appliedIndex
         hasNoSpaceAlarm = state.alarms.contains { $0.kind == .noSpace }
         hasQuotaAlarm = state.alarms.contains(Alarm(member: member, kind: .noSpace))
@@ -46,8 +47,8 @@ package struct AppliedView: Equatable, Sendable {
     }
 }
 
-/// The results of `ApplyTurn.step`. The owner carries them out in the order of the properties: clients get answers only
-/// after the state that they depend on is published. Reused from turn to turn.
+/// The results of `ApplyTurn.step`. The owner executes them in the order of the properties, so that a client gets its
+/// response only after the state that it depends on is published. The value is reused from turn to turn.
 package struct ApplyActions {
     /// To be published first; nil when nothing was applied.
     package var published: AppliedView?
@@ -57,7 +58,7 @@ package struct ApplyActions {
     package var wakesReplica = false
     /// Membership changes that took effect. The owner updates the peer connections to match.
     package var membershipChanges: [ConfigurationChange] = []
-    /// One answer for each entry, in order.
+    /// One result for each entry, in order.
     package var answers: [Applied] = []
     /// Contexts of linearizable reads whose index is applied.
     package var readable: [UInt64] = []
@@ -82,7 +83,7 @@ package struct ApplyUpkeep {
 
     /// The bytes that count against the quota, to be published.
     package var liveBytes = 0
-    /// The part of them that decides whether a write is admitted, to be published. See `SpaceAlarms`.
+    /// The part of `liveBytes` that decides whether a write is admitted, to be published. See `SpaceAlarms`.
     package var countedBytes = 0
     /// Alarms to raise or to clear through the log.
     package var alarms: [AlarmProposal] = []
@@ -90,7 +91,7 @@ package struct ApplyUpkeep {
     package var wakesStore = false
     /// The next commit must not be put off: it lets a compaction free space.
     package var wantsCommit = false
-    /// `StoreReader.hashCompactions` is to run on another thread. Answered by `ApplyItem.compactionsHashed`.
+    /// `StoreReader.hashCompactions` must run on another thread, which then sends `ApplyItem.compactionsHashed`.
     package var mustHashCompactions = false
     /// Everything that compactions up to this revision removed is gone from memory.
     package var sweptRevision: Int64?

@@ -1,11 +1,11 @@
 // The apply thread's decisions: applies committed entries, releases reads that wait for an index, reports progress to
 // the replica, and manages the store's space (alarms, removal of compacted history).
 //
-// Callers: `ApplyThread` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `step`, carries out
-// the actions, then calls `maintainStore` and carries those out.
+// Callers: `ApplyThread` in production and `MemberDriver` in the simulator. Each passes its inbox to `step` and
+// executes the actions. It then calls `maintainStore`, and executes that result too.
 //
-// Invariants: a membership change is reported to the replica before its entry is reported as applied. An answer is sent
-// only after the state that it depends on is published (the order of `ApplyActions`).
+// Invariants: a membership change is reported to the replica before its entry is reported as applied. A response is
+// sent only after the state that it depends on is published (the order of `ApplyActions`).
 
 package import MartletMVCC
 import MartletPrimitives
@@ -19,6 +19,7 @@ package struct ApplyTurn {
     private static let silentBytesMax = 1 << 20
     /// The backend thread is woken when this many bytes are unpersisted. It finds smaller amounts by polling.
     private static let persistBytes = 16 << 20
+
     private let stateMachine: StateMachine
     private let sweepKeys: Int
     private let sweepPauseNanoseconds: UInt64
@@ -60,6 +61,7 @@ package struct ApplyTurn {
         _ items: [ApplyItem], now: UInt64, view: ApplyView, into actions: inout ApplyActions
     ) throws(StoreError) {
         actions.removeAll()
+
         let before = store.appliedIndex
         for item in items {
             switch item {
@@ -69,6 +71,7 @@ package struct ApplyTurn {
             case .compactionsHashed: isHashing = false
             }
         }
+
         if store.appliedIndex > before {
             silentBytes += items.reduce(0) { $0 + $1.payloadBytes }
             report(view, into: &actions)
@@ -81,6 +84,7 @@ package struct ApplyTurn {
             return actions.answers.append(
                 try stateMachine.apply(index: entry.index, term: entry.term, payload: entry.payload, now: now))
         }
+
         let (result, change) = try stateMachine.applyChange(
             index: entry.index, term: entry.term, kind: entry.kind, payload: entry.payload, now: now)
         actions.answers.append(result)
@@ -94,12 +98,14 @@ package struct ApplyTurn {
     private mutating func report(_ view: ApplyView, into actions: inout ApplyActions) {
         published = AppliedView(stateMachine)
         actions.published = published
+
         let bootstrap = stateMachine.bootstrap.load(ordering: .relaxed)
         if bootstrap != toldBootstrap {
             toldBootstrap = bootstrap
             actions.replicaEvents.append(.founded(bootstrap))
             actions.wakesReplica = true
         }
+
         actions.replicaEvents.append(.applied(through: published.appliedIndex))
         if silentBytes >= Self.silentBytesMax || view.isAwaited { actions.wakesReplica = true }
         if actions.wakesReplica { silentBytes = 0 }
@@ -117,12 +123,13 @@ package struct ApplyTurn {
     // MARK: Space
 
     /// Raises or clears the space alarms, and does one step of removing compacted history. Called after the actions of
-    /// `step` are carried out, because no client waits for it.
+    /// `step` are executed, because no client waits for it.
     package mutating func maintainStore(now: UInt64, view: ApplyView) -> ApplyUpkeep {
         let numbers = store.numbers()
         var upkeep = ApplyUpkeep()
         upkeep.liveBytes = numbers.liveBytes
         upkeep.wakesStore = numbers.unpersistedBytes >= Self.persistBytes || numbers.wantsCommit
+
         spaceAlarms.watch(numbers, published, view, now: now, into: &upkeep)
         if now >= nextSweep { sweep(versions: numbers.versions, now: now, into: &upkeep) }
         if now < nextSweep { upkeep.sweepPauseNanoseconds = nextSweep - now }

@@ -42,7 +42,7 @@ extension TxnRequestView {
     }
 
     fileprivate var isBrief: Bool {
-        // Key paths would be resolved at run time here.
+        // These are closures because key paths would be resolved at run time here.
         compare.count + success.count + failure.count <= 8
             && compare.allSatisfy { $0.rangeEnd.isEmpty && !$0.readsRecords }
             && success.allSatisfy { $0.isBrief } && failure.allSatisfy { $0.isBrief }

@@ -27,7 +27,8 @@ package struct AlarmProposal: Equatable, Sendable {
 /// has left behind, and applies compactions faster than it removes their history. So its history counts only once the
 /// removal has ended and the store has then stayed too large for a while. The leader guards the quota meanwhile.
 ///
-/// A store-only member raises neither alarm: one would stop the servers' writes, and the other would shorten their history.
+/// A store-only member raises neither alarm. The quota alarm would stop the servers' writes, and the disk alarm would
+/// make them compact their history.
 ///
 /// Owner: `ApplyTurn`.
 struct SpaceAlarms {
@@ -53,6 +54,7 @@ struct SpaceAlarms {
     ) {
         let countedBytes = countedBytes(numbers, view, now: now)
         upkeep.countedBytes = countedBytes
+
         let quotaAction = quotaMonitor.next(
             isActive: applied.hasQuotaAlarm,
             isShort: !applied.isStoreOnly && quota.isExceeded(liveBytes: countedBytes, growth: 0),
@@ -60,12 +62,14 @@ struct SpaceAlarms {
         if let quotaAction {
             upkeep.alarms.append(AlarmProposal(quotaAction, Alarm(member: member, kind: .noSpace)))
         }
+
         let diskAction = diskMonitor.next(
             isActive: applied.hasDiskAlarm, isShort: !applied.isStoreOnly && view.isDiskFull, hasRoom: !view.isDiskFull,
             now: now)
         if let diskAction {
             upkeep.alarms.append(AlarmProposal(diskAction, Alarm(member: member, kind: .diskFull)))
         }
+
         let isOutOfSpace = applied.hasQuotaAlarm || view.isDiskFull
         if isOutOfSpace, numbers.compactRevision > compactRevision {
             compactRevision = numbers.compactRevision
@@ -77,6 +81,7 @@ struct SpaceAlarms {
     private mutating func countedBytes(_ numbers: StoreNumbers, _ view: ApplyView, now: UInt64) -> Int {
         let isExceeded = quota.isExceeded(liveBytes: numbers.liveBytes, growth: 0)
         exceededSince = isExceeded && numbers.isSwept ? exceededSince ?? now : nil
+
         let isSettled = numbers.isSwept && exceededSince.map { now - $0 >= Self.followerPatience } ?? true
         return view.isFollower && !isSettled ? numbers.liveBytes - numbers.historyBytes : numbers.liveBytes
     }

@@ -3,8 +3,9 @@ import MartletStateMachine
 
 /// What a comparison of all records says about a store that was copied from another member.
 ///
-/// A copy has every fault that its source had. It becomes a witness only when all voters agree with it, because then no
-/// voter is left whose right value it could outvote. Any later difference is a new fault of one member.
+/// A copy has every fault that its source had, so at first its hash does not count as independent evidence. It is
+/// confirmed only when all voters agree with it, because it can then outvote no voter that has the correct data. Any
+/// later difference is a new fault of one member.
 package enum CopyVerdict: Equatable {
     case confirmed
     /// A voter has not given a comparable hash.
@@ -26,6 +27,7 @@ package enum CopyVerdict: Equatable {
             self = answered == others ? .confirmed : .open
             return
         }
+
         switch StartComparison(of: own, among: hashes.marks, voters: voters, copies: hashes.copies) {
         case .agrees: self = .outvotes(differing)
         case .undecided: self = answered == others ? .contested(by: differing) : .open

@@ -4,8 +4,8 @@ import Synchronization
 
 /// What one member contributes to a comparison.
 package struct MemberHashes: Sendable, Equatable {
-    /// Stands before the marks of a copy. No entry has the index 0, and all copies send the same hash, so version 0.3
-    /// takes it for a mark on which nobody disagrees.
+    /// Precedes the marks of a copied store on the wire. No entry has the index 0, and all copies send the same hash,
+    /// so version 0.3 treats it as a mark on which all members agree.
     private static let copyMark = StateHashMark(index: .zero, hash: 0x636f_7079)
 
     /// Ascending by index.

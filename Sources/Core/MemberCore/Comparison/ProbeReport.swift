@@ -1,6 +1,6 @@
 package import MartletPrimitives
 
-/// What a member says about itself in each probe, and in each answer to one.
+/// What a member reports about itself in each probe, and in each response to a probe.
 package enum ProbeReport: Sendable, Equatable {
     /// The member takes part in the cluster, and these are the newest hashes of its state.
     case running(MemberHashes)

@@ -7,7 +7,7 @@ package enum StartComparison: Equatable {
     case agrees
     /// The hashes differ, but none has a majority. The member serves.
     case undecided(StateSuspect)
-    /// A majority has another hash. The member must end.
+    /// A majority has another hash. The member must stop.
     case differs(StateSuspect)
 
     /// Members without a mark do not count.
@@ -26,7 +26,8 @@ package enum StartComparison: Equatable {
 }
 
 extension KeyValueHash {
-    /// The answer to a member that has compacted at `revision`. Hashes after different compactions are not comparable.
+    /// Returns the marks to send to a member that has compacted at `revision`. The result is empty for another
+    /// revision, because hashes after different compactions are not comparable.
     package func marks(ifCompactedAt revision: Int64) -> [StateHashMark] {
         compactRevision == revision ? [StateHashMark(self)] : []
     }

@@ -54,9 +54,11 @@ package struct StateComparison {
         let state = own.published.withLock { $0 }
         let id = own.identity.memberID
         let ownMarks = own.hashes.marks
+
         hashes[member] = theirs
         hashes[id] = MemberHashes(ownMarks, of: own)
         hashes = hashes.filter { id, _ in state.members.contains { $0.id == id } }
+
         let suspects = judge(voters: state.table.voters, now: now)
         var findings = findings(suspects, state, own: id, isLeader: isLeader)
         findings.isUnanimous = state.table.voters.allSatisfy { voter in
@@ -73,6 +75,7 @@ package struct StateComparison {
         findings.news = suspects.filter { (isLeader || $0.member == own) && !logged.contains($0.member) }
         logged.formUnion(findings.news.map(\.member))
         logged.formIntersection(suspects.map(\.member))
+
         for suspect in suspects {
             if state.isCorrupt(suspect.member) {
                 handled[suspect.member] = suspect.newest
@@ -93,6 +96,7 @@ package struct StateComparison {
             undecidedSince = nil
             return suspects
         }
+
         let since = undecidedSince ?? now
         undecidedSince = since
         guard now >= since + Self.patienceNanoseconds else { return suspects }

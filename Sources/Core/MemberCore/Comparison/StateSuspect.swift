@@ -17,8 +17,9 @@ package struct StateSuspect: Sendable, Hashable {
     /// at least three reports. Otherwise all reporting members are blamed. A member that agrees at a newer index, after
     /// a snapshot, is not blamed for older differences.
     ///
-    /// A copy is no witness for its source. Otherwise one wrong store and one repair would make a majority, and the only
-    /// right store would be replaced. So copies count only for a hash that two other members have.
+    /// A copied store is no independent evidence for its source. Otherwise one wrong store and one repair would make a
+    /// majority, and the only correct store would be replaced. So copies count only for a hash that at least two
+    /// members with original stores have.
     ///
     /// - Parameters:
     ///   - marks: the hashes of each member, ascending by index.
@@ -30,12 +31,14 @@ package struct StateSuspect: Sendable, Hashable {
     ) -> (suspects: [StateSuspect], isDecided: Bool) {
         var suspects: [MemberID: StateSuspect] = [:]
         var isDecided = true
+
         for index in Set(marks.values.joined().map(\.index)).sorted() {
             var groups: [UInt32: [MemberID]] = [:]
             for member in marks.keys.sorted() {
                 guard let mark = marks[member]?.first(where: { $0.index == index }) else { continue }
                 groups[mark.hash, default: []].append(member)
             }
+
             let witnesses = groups.mapValues { members in
                 let originals = members.filter { !copies.contains($0) }
                 return originals.count > 1 ? members : originals
@@ -46,6 +49,7 @@ package struct StateSuspect: Sendable, Hashable {
                 // Members that are already proven wrong do not count as a disagreement.
                 let open = groups.filter { !$0.value.allSatisfy { suspects[$0]?.isProven == true } }
                 guard open.count > 1 else { continue }
+
                 isDecided = groups.values.joined().count { voters.contains($0) } == voters.count
                 guard isDecided || !waitsForAll else { continue }
                 let count = groups.values.reduce(0) { $0 + $1.count }
@@ -53,6 +57,7 @@ package struct StateSuspect: Sendable, Hashable {
             } else {
                 isDecided = true
             }
+
             for (hash, members) in groups {
                 for member in members {
                     if hash == right {
@@ -65,6 +70,7 @@ package struct StateSuspect: Sendable, Hashable {
                 }
             }
         }
+
         return (suspects.values.sorted { $0.member < $1.member }, isDecided)
     }
 }

@@ -1,8 +1,8 @@
 // The log owner's decisions: writes and syncs batches, holds batches back while the disk is full, cuts the log,
 // reserves segments ahead of need, and reads entries back for members that lag.
 //
-// Callers: `LogOwner` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `write`, hands on the
-// results, then calls `maintainSegments` and hands those on too.
+// Callers: `LogOwner` in production and `MemberDriver` in the simulator. Each passes its inbox to `write` and delivers
+// the results. It then calls `maintainSegments`, and delivers those results too.
 //
 // Invariant: nothing is reported durable, and no vote or acknowledgement is sent, before the sync that covers it.
 
@@ -15,7 +15,7 @@ package enum LogItem: Sendable {
     case append(AppendBatch)
     /// Nothing at or before this index is needed any more.
     case cut(through: LogIndex)
-    /// To be answered with `ReplicaEvent.logEntries` or `.logUnavailable`. At most one read is outstanding.
+    /// The response is `ReplicaEvent.logEntries` or `.logUnavailable`. At most one read is outstanding.
     case read(LogRead)
 }
 
@@ -52,8 +52,8 @@ package struct LogTurn {
     package private(set) var isDiskFull = false
     /// The newest segment in which the background check has found damage; 0 for none.
     package var damagedSegment: UInt64 = 0
-    /// True while the log keeps that segment, because the store lacks some of its entries. The store must then commit at
-    /// once: until it has, a power cut leaves a log that does not open.
+    /// True while the log keeps `damagedSegment`, because the store lacks some of its entries. The store must then
+    /// commit at once: until it has, a power cut leaves a log that does not open.
     package private(set) var keepsDamagedSegment = false
 
     package init(writer: LogWriter) { self.writer = writer }
@@ -81,6 +81,7 @@ package struct LogTurn {
             case .read(let wanted): read = wanted
             }
         }
+
         if isBehind { try writeWaiting(into: &actions) }
     }
 
@@ -108,12 +109,16 @@ package struct LogTurn {
     /// - Throws: when the log can no longer be trusted; the process must stop.
     package mutating func maintainSegments(now: UInt64, into actions: inout LogActions) throws(WALError) {
         actions.removeAll()
+
         if let cut { try writer.cut(through: cut) }
         cut = nil
+
         if damagedSegment > 0 { keepsDamagedSegment = try !writer.retire(segment: damagedSegment) }
+
         let hasRoom = try writer.reserve(now: now)
         // The disk counts as full while batches are pending, even if the next segment is reserved.
         isDiskFull = !hasRoom || isBehind
+
         if let first = writer.takeNewFirstIndex() { actions.events.append(.logBegins(at: first)) }
         if let read { actions.events.append(try writer.read(read)) }
         read = nil

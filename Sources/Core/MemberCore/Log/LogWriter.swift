@@ -60,6 +60,7 @@ package final class LogWriter {
     ///   anything else means that the process must stop.
     package func write(_ batches: ArraySlice<AppendBatch>, written: inout Int) throws(WALError) -> LogProgress? {
         guard let last = batches.last else { return nil }
+
         for batch in batches {
             var hardState = batch.hardState
             if let commit = hardState?.commit {
@@ -67,13 +68,16 @@ package final class LogWriter {
                 hardState?.commit = min(commit, batch.entries.last?.index ?? log.lastIndex)
             }
             if !batch.entries.isEmpty || hardState != nil { try append(batch.entries, hardState) }
+
             let isVote = hardState.map { $0.term != lastHardState?.term || $0.vote != lastHardState?.vote } ?? false
             lastHardState = hardState ?? lastHardState
             owed.add(batch, maySync: syncsEntries || isVote)
             written += 1
         }
+
         onWritten?()
         if owed.mustSync { try log.sync() }
+
         let paid = owed
         owed = Owed()
         return LogProgress(
@@ -95,8 +99,8 @@ package final class LogWriter {
         try log.truncatePrefix(through: unneeded)
     }
 
-    /// Drops a damaged segment and those before it, as soon as the store has persisted their entries and the disk has room
-    /// for a new one. Members that lag then get a snapshot. Does nothing if the segment is gone.
+    /// Drops a damaged segment and those before it, as soon as the store has persisted their entries and the disk has
+    /// room for a new segment. Members that lag then get a snapshot. Does nothing if the segment is gone.
     ///
     /// - Returns: whether the segment is gone.
     @discardableResult
@@ -115,7 +119,7 @@ package final class LogWriter {
         return toldFirst
     }
 
-    /// Reads entries back for a member that lags: the answer to `LogItem.read`.
+    /// Reads entries back for a member that lags, and returns the response to `LogItem.read`.
     ///
     /// - Throws: `.corrupt` when a record cannot be read back, `.failed`: the process must stop.
     package func read(_ read: LogRead) throws(WALError) -> ReplicaEvent {
@@ -145,6 +149,7 @@ package final class LogWriter {
             checkedAfter = begun
             checksAgainAt = now + (log.isNextSegmentReserved ? Self.checkPeriod : Self.fullCheckPeriod)
         }
+
         return log.isNextSegmentReserved || log.reservedBytes >= log.segmentBytesMin
     }
 

@@ -1,4 +1,5 @@
-/// The paths in a data directory. They are etcd's, because runbooks and supervisors work on `member` and its folders.
+/// The paths in a data directory. They match etcd's, because runbooks and supervisors rely on `member` and its
+/// subdirectories.
 package struct DataLayout: Sendable {
     /// A file beside the log, with what a member must know to repair its store.
     package static let repairNoteName = "repair.note"
@@ -11,7 +12,7 @@ package struct DataLayout: Sendable {
     package var lock: String { directory + "/lock" }
     /// All state of the member, but for a log in `--wal-dir`.
     package var member: String { directory + "/member" }
-    /// The folder of the store, and of an image that is being received.
+    /// The directory of the store, and of an image that is being received.
     package var snap: String { member + "/snap" }
     package var store: String { snap + "/" + SnapshotInstall.storeFileName }
     package var damageMarker: String { snap + "/damaged" }
@@ -19,7 +20,7 @@ package struct DataLayout: Sendable {
     package var damagedStore: String { store + ".damaged" }
     /// The store while a restore writes it.
     package var restorePart: String { snap + "/restore.part" }
-    /// The log's folder without `--wal-dir`.
+    /// The log's directory without `--wal-dir`.
     package var defaultLog: String { member + "/wal" }
 
     // Versions 0.1 and 0.2 keep their files at these paths. In this layout they lead into `member`.

@@ -14,7 +14,7 @@ package struct LostLog {
     private let directory: String
     private let fileSystem: any FileSystem
 
-    /// - Parameter directory: the log's.
+    /// - Parameter directory: the log's directory.
     package init(in directory: String, _ fileSystem: any FileSystem) {
         self.directory = directory
         self.fileSystem = fileSystem
@@ -37,6 +37,7 @@ package struct LostLog {
             // The end of an earlier recovery may have been interrupted.
             try markers.clear(.emptied)
         }
+
         try markers.set(.recovering)
         try markers.clear(.lossAccepted)
     }
@@ -46,6 +47,7 @@ package struct LostLog {
     package func moveAside(wasEmpty: Bool = false) throws(IOError) {
         if try !isRecovering(), try fileSystem.exists(directory) { try removeOldLog() }
         try beginRecovery(wasEmpty: wasEmpty)
+
         let names = try fileSystem.list(directory)
         for name in names where name.hasSuffix(".wal") || name == "synced.mark" || name == "next.spare" {
             let path = directory + "/" + name
@@ -66,15 +68,17 @@ package struct LostLog {
         try markers.clear(.emptied)
     }
 
-    /// Ends the recovery for the operator. The member may still be empty, and must not begin another one for that reason.
+    /// Ends the recovery because the operator accepts the loss. The member may still be empty, and the marker
+    /// `loss-accepted` keeps it from beginning another recovery for that reason.
     package func acceptLoss() throws(IOError) { try markers.rename(.recovering, to: .lossAccepted) }
 
-    /// Only this is the operator's consent. A marker `recovering` that has vanished is none.
+    /// Returns whether the operator has accepted the loss. A missing marker `recovering` does not count as consent.
     package func isLossAccepted() throws(IOError) -> Bool { try markers.has(.lossAccepted) }
 
     /// Writes the marker of a running recovery again if it was removed, so that a restart does not end the recovery.
     package func restoreMarker() throws(IOError) {
-        // In this order, because `acceptLoss` renames the first to the second.
+        // The order of the checks matters, because `acceptLoss` may rename `recovering` to `loss-accepted` between
+        // them.
         if try !isRecovering(), try !isLossAccepted() { try markers.set(.recovering) }
     }
 

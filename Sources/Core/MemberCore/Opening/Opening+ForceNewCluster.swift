@@ -17,16 +17,19 @@ extension Opening {
         let open: Log = try continuedLog()
         let log: WriteAheadLog = open.file
         var recovered: WALRecovered = open.recovered
+
         let table = try finalTable()
         guard let own = table[log.metadata.memberID] else { invariantFailed("the plan forces a removed member") }
         var changes: [MemberTable.Change] = own.isLearner ? [.promote(own.id)] : []
         let others = table.members.map(\.id).filter { $0 != own.id }
         changes += others.map { .remove($0) }
-        // A term that no other member and no other copy of this directory has used. A torn append may have lost the last
-        // entry's term.
+
+        // The random step gives a term that no other member or copy of this directory is likely to have used. The last
+        // entry's term counts too, because a torn append may have lost the hard state that recorded it.
         let last = recovered.entries.last?.term ?? store.appliedTerm
         let term = Term(max(recovered.hardState.term, store.appliedTerm, last).rawValue + termStep(&random))
         if changes.isEmpty { changes = Self.trace(ofForceIn: term, by: own.id) }
+
         var entries: [Entry] = []
         for change in changes {
             let index = log.lastIndex.advanced(by: entries.count + 1)
@@ -35,12 +38,14 @@ extension Opening {
                     term: term, index: index, kind: .configurationChangeV2,
                     payload: MemberChange(requestID: 0, change).encoded()))
         }
+
         let hardState = HardState(
             term: term, vote: own.id, commit: log.lastIndex.advanced(by: entries.count))
         try orStop { () throws(WALError) in
             try log.append(entries, hardState: hardState)
             try log.sync()
         }
+
         recovered.entries += entries
         recovered.hardState = hardState
         recovered.lastIndex = log.lastIndex
@@ -73,6 +78,7 @@ extension Opening {
             guard case .clusterMemberAttrSet(let body)? = try? InternalRaftRequestView(decoding: bytes).body else {
                 return nil
             }
+
             var reader = ProtoReader(body)
             guard case .varint(1)? = try? reader.nextField(), let id = try? reader.uint64() else { return nil }
             return MemberID(id)

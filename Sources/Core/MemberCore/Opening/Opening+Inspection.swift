@@ -5,9 +5,9 @@ import MartletRaftCore
 import MartletStateMachine
 import MartletWriteAheadLog
 
-/// Finds out the condition of the store and the log. It changes no file, but for the log's torn tail.
+/// Determines the condition of the store and the log. The only change to a file is the removal of a torn log tail.
 extension Opening {
-    /// - Parameter name: this member's, according to its flags.
+    /// - Parameter name: this member's name, according to its flags.
     /// - Throws: if the store cannot be used.
     func inspect(into disk: inout StartFacts.Disk, name: String) throws(StartError) {
         guard let cluster = store.meta(MetaKeys.cluster) else {
@@ -19,14 +19,18 @@ extension Opening {
         guard let clusterID = MetaKeys.parseBigEndian(cluster) else {
             throw StartError("the cluster identity in \(backend.path) is unreadable")
         }
+
         disk.store = .sound
         do throws(WALError) { disk.log = try inspectLog(of: clusterID, owner: &disk.logOwner) } catch {
             disk.log = StartFacts.Log(error)
         }
+
+        // The member's ID comes from the log, or else from the repair note, or else from a unique name.
         let table: MemberTable = try finalTable()
         let named: [ClusterMember] = table.members.filter { $0.name == name }
         let noted: MemberID? = disk.noted?.clusterID == clusterID ? disk.noted?.memberID : nil
         let id: MemberID = disk.logOwner?.memberID ?? noted ?? (named.count == 1 ? named[0].id : .none)
+
         disk.stored = Membership(clusterID: clusterID, memberID: id, bootstrap: bootstrap, members: table.members)
         disk.storedIndex = finalTableIndex
         disk.hasUncommittedChange = hasUncommittedChange
@@ -34,11 +38,11 @@ extension Opening {
         if disk.markers.contains(.forced) { disk.mayOthersHaveStarted = try mayOthersHaveStarted(besides: id) }
     }
 
-    /// For a store that does not open.
+    /// Inspects the log of a member whose store does not open.
     static func inspectLogAlone(
         _ options: MemberOptions, _ fileSystem: any FileSystem, into disk: inout StartFacts.Disk
     ) {
-        // Nothing will be repaired, so even a torn tail stays.
+        // Only a lost store is repaired. Otherwise the log stays closed, because opening it would cut a torn tail.
         guard case .lost = disk.store else { return }
         do throws(WALError) {
             guard try WriteAheadLog.exists(in: options.logDirectory, fileSystem) else { return }
@@ -52,8 +56,10 @@ extension Opening {
         do throws(WALError) {
             guard let origin = try WriteAheadLog.origin(in: logDirectory, fileSystem) else { return }
             disk.logOwner = origin.metadata
+
             // The log of a member that waits for its first snapshot begins before entry 1.
             if origin.start != .zero { disk.store = lost }
+
             let file: WriteAheadLog = try openLog(after: origin.start.index)
             let isUntouched: Bool =
                 origin.start == Bootstrap.position && file.lastIndex == Bootstrap.position.index
@@ -73,6 +79,7 @@ extension Opening {
                     + "\(origin.metadata.clusterID.hex()): check that --data-dir and --wal-dir belong to the same "
                     + "member")
         }
+
         owner = origin.metadata
         let file: WriteAheadLog = try openLog(after: applied.index)
         if reachesStore(file) {
@@ -83,7 +90,10 @@ extension Opening {
             }
             return file.lastIndex == Bootstrap.position.index ? .untouched : .sound
         }
+
+        // The log need not reach a snapshot that was just installed. `continuedLog` resets it.
         if store.meta(MetaKeys.installed).flatMap(MetaKeys.parseBigEndian) == applied.index.rawValue { return .sound }
+
         log = nil
         let (last, term): (LogIndex, Term?) = (file.lastIndex, file.term(at: applied.index))
         try file.close()
@@ -140,8 +150,8 @@ extension Opening {
         do { return try StateMachine.members(in: store) } catch { throw StartError("\(backend.path): \(error)") }
     }
 
-    /// The ID of the cluster's founding, or 0 if it is unknown. Also searches the committed entries that are not applied
-    /// yet, so that the member rejects other foundings from the start.
+    /// The cluster's bootstrap ID, or 0 if it is unknown. The search includes committed entries that are not applied
+    /// yet, so that the member rejects messages of other bootstraps from the start.
     var bootstrap: UInt64 {
         guard let stored = StateMachine.bootstrap(in: store) else { return 0 }
         if stored != 0 { return stored }

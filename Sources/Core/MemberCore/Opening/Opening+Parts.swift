@@ -10,9 +10,10 @@ import MartletWriteAheadLog
 extension Opening {
     /// - Parameter earlier: what the earlier steps of the start have done.
     func makeParts(_ earlier: MemberParts.Recovery, _ random: inout PRNG) throws(StartError) -> MemberParts {
-        // The start that has created the log of a joining member may have been interrupted before this.
+        // The start that created a joining member's log may have crashed before it synced the directories.
         if applied.index == .zero, !earlier.isFirstStart { try syncNames() }
         let log: Log = try continuedLog()
+
         let identity = StateMachine.Identity(
             clusterID: log.file.metadata.clusterID, memberID: log.file.metadata.memberID)
         let lessor = Lessor(configuration: options.leases)
@@ -21,11 +22,13 @@ extension Opening {
             stateMachine = try StateMachine(
                 store: store, lessor: lessor, identity: identity, hashStride: options.hashStride)
         } catch { throw StartError("\(backend.path): \(error)") }
+
         var recovery: MemberParts.Recovery = earlier
         recovery.storedIndex = applied.index
         recovery.replayedEntries = log.recovered.entries.count
         recovery.tornBytes = log.recovered.tornBytes
         recovery.hasInstalledImage = hasInstalledImage
+
         return MemberParts(
             replica: try makeReplica(identity, log, recovery, random: PRNG(seed: random.next())),
             logWriter: LogWriter(log: log.file, unneeded: applied.index, syncsEntries: options.syncsEntries),
@@ -43,6 +46,7 @@ extension Opening {
             id: identity.memberID, electionTicks: options.electionTicks, heartbeatTicks: options.heartbeatTicks,
             preVote: options.preVote, firstTermStep: recovery.isFirstStart ? 1 : termStep(&random))
         configuration.sendsCommitNotices = true
+
         var terms: [EntryID] = log.file.termRuns
         if terms.isEmpty || terms[0].index > applied.index { terms.insert(applied, at: 0) }
         let restored = RestoredState(
@@ -52,6 +56,7 @@ extension Opening {
             compacted: terms[0], applied: applied.index, entries: log.recovered.entries)
         let replica = Replica(
             configuration: configuration, restored: restored, terms: terms, options: options.replica, random: random)
+
         replica.handle(.founded(bootstrap))
         replica.firstMembers = recovery.firstMembers.map(\.id)
         for member in table.members {
@@ -59,6 +64,7 @@ extension Opening {
             if fence != .zero { replica.fences[member.id] = fence }
         }
         replica.noteFences(in: log.recovered.entries)
+
         try orStop { () throws(IOError) in
             if try lostLog.isRecovering() {
                 replica.beginRecovery(wasEmpty: try lostLog.wasEmpty())
@@ -66,6 +72,7 @@ extension Opening {
                 replica.acceptLoss()
             }
         }
+
         if options.advancesFirstElection {
             replica.advanceElectionTimer(ticks: options.electionTicks - options.heartbeatTicks)
         }

@@ -42,17 +42,20 @@ final class Opening {
         try orStop { () throws(WALError) in try file.close() }
     }
 
-    // MARK: Founding and joining
+    // MARK: Bootstrapping and joining
 
-    /// Writes the founders' initial state, the cluster ID and the members, in one commit. That commit completes the
-    /// founding. The log comes first, because it records the member's identity. An interrupted founding has left it.
+    /// Writes the founders' initial state, the cluster ID and the members, in one commit, which completes the
+    /// bootstrap. The log is created first, because it records the member's identity. It may already exist after an
+    /// interrupted bootstrap.
     func bootstrapCluster(_ cluster: Membership, _ random: inout PRNG) throws(StartError) {
         if log == nil { try createLog(for: cluster, after: Bootstrap.position, &random) } else { try syncNames() }
         try closeLog()
+
         store.setMeta(MetaKeys.cluster, Bytes(MetaKeys.bigEndian(cluster.clusterID)))
         store.setMeta(MetaKeys.bootstrap, Bytes(MetaKeys.bigEndian(0)))
         for member in cluster.members { store.setMeta(MetaKeys.member(member.id), MemberCodec.encode(member)) }
         store.entryApplied(index: Bootstrap.position.index, term: Bootstrap.position.term)
+
         try orStop { () throws(StoreError) in
             while let batch = store.nextBatch(maxBytes: 1 << 20) {
                 try backend.commit(batch)
@@ -84,7 +87,7 @@ final class Opening {
 
     // MARK: Another log
 
-    /// Sets a lost log aside, and begins a new one after the store's last entry.
+    /// Moves a lost log aside, and begins a new one after the store's last entry.
     func replaceLog(for cluster: Membership, _ random: inout PRNG) throws(StartError) {
         try orStop { () throws(IOError) in try lostLog.moveAside() }
         try createLog(for: cluster, after: applied, &random)
@@ -100,14 +103,17 @@ final class Opening {
     func continuedLog() throws(StartError) -> Log {
         guard var log else { invariantFailed("the plan has a step for a log that is not open") }
         if reachesStore(log.file) { return log }
+
         let file: WriteAheadLog = log.file
-        // The image would hide from the other members that this log is from before the member's last recovery.
+        // A log that ends before the fence of the member's last recovery is an old copy. After the reset the other
+        // members could no longer detect that, so the recovery must begin now.
         let last = EntryID(term: file.term(at: file.lastIndex) ?? file.hardState.term, index: file.lastIndex)
         let fence: EntryID = StateMachine.fence(
             of: file.metadata.memberID, in: store, clusterID: file.metadata.clusterID)
         try orStop { () throws(IOError) in
             if last.precedes(fence), try !lostLog.isLossAccepted() { try lostLog.beginRecovery() }
         }
+
         let old: HardState = file.hardState
         let hardState: HardState =
             old.term >= applied.term
@@ -117,6 +123,7 @@ final class Opening {
             try file.restart(after: applied, hardState: hardState)
             try file.sync()
         }
+
         log.recovered.entries = []
         log.recovered.hardState = hardState
         self.log = log

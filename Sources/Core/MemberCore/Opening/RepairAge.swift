@@ -4,7 +4,7 @@
 /// lower ones are that reading. 0 stands for no repair. Release 0.4.0 stored the uptime at the repair, and 0.3.0 the seconds
 /// since 1970, which read as an uptime of an earlier boot.
 package struct RepairAge: Equatable, Sendable {
-    /// A boot forgets the time since the last reading. Each reading is a write to the disk.
+    /// The time between two stored readings. A reboot loses the time since the last one, but each costs a disk write.
     private static let readingIntervalSeconds: Int64 = 3600
 
     package let number: Int64

@@ -4,7 +4,7 @@ package import MartletPrimitives
 import MartletStateMachine
 package import MartletWriteAheadLog
 
-/// Decides whether another member's image may take the place of a store that is damaged or differs.
+/// Decides whether another member's image may replace a store that is damaged or differs from the majority's.
 ///
 /// The member keeps its log and its vote, so it forgets no promise. Any image of the same history will do if the log
 /// continues it: the member applies the rest again. To the other members a repair is a restart.
@@ -39,7 +39,7 @@ package struct RepairRules: Sendable {
     ///
     /// - Throws: if the log is damaged too.
     package init(logDirectory: String, _ fileSystem: any FileSystem) throws(WALError) {
-        // No entry is needed.
+        // The huge index keeps the log from loading entries, which are not needed here.
         let (log, recovered) = try WriteAheadLog.open(in: logDirectory, fileSystem, after: LogIndex(1 << 62))
         metadata = log.metadata
         indexMin = LogIndex(log.firstIndex.rawValue - 1)
@@ -65,18 +65,22 @@ package struct RepairRules: Sendable {
 
     /// Checks the meta entries of a complete image whose last entry is `last`, and marks the image as installed.
     ///
-    /// - Parameter founding: this member's (`StateMachine.bootstrap`); 0 if it is unknown.
+    /// - Parameter bootstrap: this member's bootstrap ID (`StateMachine.bootstrap`); 0 if it is unknown.
     package func accept(_ meta: inout [MetaChange], last: EntryID, bootstrap: UInt64) -> RepairRefusal? {
         func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
+
         let theirs = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian) ?? 0
         if bootstrap != 0, theirs != 0, theirs != bootstrap { return .otherFounding }
-        // An image from before the first request does not show its founding yet.
+        // An image from before the cluster's first request has no bootstrap ID yet.
         if last.index < indexMin || bootstrap != 0 && theirs == 0 { return .tooOld }
+
+        // The image and this log must agree on the term of the last entry that both have committed.
         let shared = min(last.index, committed)
         let term = shared == last.index ? last.term : value(MetaKeys.terms).flatMap(TermHistory.init)?.term(at: shared)
         if let term, let own = terms.last(where: { $0.index <= shared })?.term, own != term {
             return .otherHistory(shared)
         }
+
         SnapshotInstall.markInstalled(&meta, index: last.index)
         return nil
     }

@@ -35,13 +35,15 @@ package enum SnapshotInstall {
         meta.append(MetaChange(key: MetaKeys.installed, value: Bytes(MetaKeys.bigEndian(index.rawValue))))
     }
 
-    /// Puts the received file in place of the store's, durably. Both are closed.
+    /// Durably replaces the store's file by the received file. Both files must be closed.
     package static func publish(
         in storeDirectory: String, _ fileSystem: any FileSystem
     ) throws(IOError) {
-        // The marker is durable first. Beside the old store it only delays that store's use as a witness.
+        // The marker must be durable before the rename. If a crash leaves it beside the old store, that store merely
+        // counts as an unconfirmed copy for a while.
         try fileSystem.open("\(storeDirectory)/\(copyMarkerName)", .create).close()
         try fileSystem.syncDirectory(storeDirectory)
+
         try fileSystem.rename("\(storeDirectory)/\(incomingFileName)", to: "\(storeDirectory)/\(storeFileName)")
         let failures = "\(storeDirectory)/\(TransferFailures.fileName)"
         if try fileSystem.exists(failures) { try fileSystem.remove(failures) }

@@ -12,7 +12,7 @@ package struct SnapshotReceiver {
         case notAsOffered
         case otherCluster
         /// The image lacks an entry that this member has committed. The caller gives the proof to the replica, which
-        /// ends the member.
+        /// stops the member.
         case otherHistory(LogIndex, proof: Message)
 
         package var description: String {
@@ -41,7 +41,7 @@ package struct SnapshotReceiver {
     private var index: LogIndex { offer.snapshot?.index ?? .zero }
 
     /// False if the caller gives the offer to the replica instead, and reports success to the sender. The replica then
-    /// reports the other founding, asks for the nonce, or tells the leader how far the logs match.
+    /// reports the other bootstrap, asks for the nonce, or tells the leader how far the logs match.
     package var needsImage: Bool {
         let isOtherBootstrap = bootstrap != 0 && offer.bootstrap != 0 && bootstrap != offer.bootstrap
         return !isOtherBootstrap && !mayBeForged && !(isEmpty && offer.knowsReceiver) && index > committed.index
@@ -61,6 +61,7 @@ package struct SnapshotReceiver {
         if committed.index <= index, let term = history?.term(at: committed.index), term != committed.term {
             return .otherHistory(committed.index, proof: offer.offering(index: committed.index, term: term))
         }
+
         guard index > committed.index else { return .notNews }
         SnapshotInstall.markInstalled(&meta, index: index)
         return nil

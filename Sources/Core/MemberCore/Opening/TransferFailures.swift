@@ -26,6 +26,7 @@ package struct TransferFailures: Equatable, Sendable {
             let numbers = LeaderRequest.unpack(bytes), numbers.count == 3,
             numbers.allSatisfy({ (0..<1 << 60).contains($0) })
         else { return }
+
         count = numbers[0]
         time = numbers[1]
         freeBytes = numbers[2]
@@ -41,6 +42,7 @@ package struct TransferFailures: Equatable, Sendable {
     package static func note(in storeDirectory: String, _ fileSystem: any FileSystem, now: Int64) throws(IOError) {
         let count = TransferFailures(in: storeDirectory, fileSystem).count + 1
         let free = Int64(clamping: try fileSystem.freeBytes(storeDirectory))
+
         let file = try fileSystem.open("\(storeDirectory)/\(fileName)", .create)
         try LeaderRequest.pack([count, now, free]).withUnsafeBytes { (bytes) throws(IOError) in
             try file.write(bytes, at: 0)

@@ -22,15 +22,17 @@ struct AcknowledgementTimes {
     private var last = EntryID.zero
     private var members: [MemberID: Measurement] = [:]
 
-    /// The time of the member's last measurement, or of the open one if that has taken longer.
+    /// Returns the member's last acknowledgement time, or the current wait for an acknowledgement if that is longer.
     func nanoseconds(of member: MemberID) -> UInt64 { members[member]?.nanoseconds ?? .max }
 
     /// Called at each tick of a leader.
     mutating func tick(_ replica: Replica, now: UInt64) {
         if replica.term != last.term { self = AcknowledgementTimes() }
+
         // An older entry may be nearly stored already, and would make a slow disk look fast.
         let isFresh = replica.lastIndex > last.index
         last = EntryID(term: replica.term, index: replica.lastIndex)
+
         for (member, progress) in replica.progress {
             var measurement = members[member] ?? Measurement()
             measurement.update(match: progress.match, now: now)

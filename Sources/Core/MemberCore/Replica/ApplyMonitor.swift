@@ -25,6 +25,7 @@ struct ApplyMonitor {
     mutating func tick(applied: LogIndex, handedOut: LogIndex, commit: LogIndex, nanoseconds: UInt64) {
         stalledNanoseconds = applied == self.applied && applied < handedOut ? stalledNanoseconds + nanoseconds : 0
         self.applied = applied
+
         periodAgeNanoseconds += nanoseconds
         guard periodAgeNanoseconds >= Self.periodNanoseconds else { return }
         (commits, periodAgeNanoseconds) = ((commits.current, commit), 0)
@@ -32,7 +33,7 @@ struct ApplyMonitor {
 
     mutating func hear(_ member: MemberID, applied: LogIndex) { peers[member] = applied }
 
-    /// False if the member has told that it lacks entries which were committed seconds ago.
+    /// Returns false if the member has reported that it has not applied entries which were committed seconds ago.
     func keepsUp(_ member: MemberID) -> Bool { peers[member].map { $0 >= commits.previous } ?? true }
 
     /// True if the member has passed the entry at which this one hangs, and does not hang at a later one.

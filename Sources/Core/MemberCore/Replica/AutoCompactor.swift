@@ -49,7 +49,8 @@ extension HistorySpace {
 /// Unlike etcd, the leader also compacts early when history takes much of the free space. Such a compaction respects
 /// the retention. If writes would still be refused, the older half of the retained history is compacted too.
 ///
-/// Without a policy it compacts only under an API server, which expects history to go: see `giveWay`.
+/// Without a policy, the leader compacts only if a Kubernetes API server uses the store, because an API server expects
+/// its history to be compacted. See `giveWay`.
 package struct AutoCompactor {
     package enum Policy: Sendable, Equatable {
         case off
@@ -91,6 +92,7 @@ package struct AutoCompactor {
     mutating func due(now: UInt64, _ space: HistorySpace) -> Compaction? {
         compacted = max(compacted, space.compactRevision)
         defer { nextEarly = nextEarlyChance(now: now, space) }
+
         let current = space.currentRevision
         let isScheduled =
             switch policy {
@@ -98,6 +100,7 @@ package struct AutoCompactor {
             case .revisions: isRevisionsTurn(now)
             case .periodic(let seconds): isPeriodsTurn(UInt64(seconds * Double(Self.second)), now, current)
             }
+
         guard let expendable = expendable(now: now, current) else { return nil }
         if isScheduled { return compact(to: expendable, .scheduled) }
         return early(now: now, space, expendable: expendable)
@@ -111,6 +114,7 @@ package struct AutoCompactor {
         guard space.isCrowding, isSettled(now: now, space), sinceEarly(now) >= Self.lastResortInterval else {
             return nil
         }
+
         lastEarly = now
         return compact(to: middleOfHistory(space), .largeHistory)
     }
@@ -134,13 +138,16 @@ package struct AutoCompactor {
 
     private mutating func isPeriodsTurn(_ period: UInt64, _ now: UInt64, _ current: Int64) -> Bool {
         guard now >= nextSample else { return false }
+
         let interval = min(period, 3600 * Self.second)
         nextSample = now + max(interval / 10, 1)
         if lastCompaction == nil { lastCompaction = now }
         samples.append((now, current))
+
         guard let last = lastCompaction, now >= last + interval,
             let old = samples.lastIndex(where: { now - $0.time >= period })
         else { return false }
+
         lastCompaction = now
         samples.removeFirst(old)
         return true
@@ -149,12 +156,14 @@ package struct AutoCompactor {
     private mutating func early(now: UInt64, _ space: HistorySpace, expendable: Int64) -> Compaction? {
         let sinceLast = sinceEarly(now)
         guard isSettled(now: now, space), space.isLarge else { return nil }
+
         let kept = space.currentRevision - compacted
         // A compaction that frees little waits until writes would be refused.
         if expendable - compacted > kept / 8, sinceLast >= Self.earlyInterval {
             lastEarly = now
             return compact(to: expendable, .largeHistory)
         }
+
         guard space.isLastResort, sinceLast >= Self.lastResortInterval else { return nil }
         lastEarly = now
         return compact(to: max(expendable, middleOfHistory(space)), .lastResort)
@@ -162,7 +171,7 @@ package struct AutoCompactor {
 
     private func sinceEarly(_ now: UInt64) -> UInt64 { lastEarly.map { now - $0 } ?? .max }
 
-    /// The last proposal is applied or lost, and the sizes show its effect.
+    /// Returns whether the last proposed compaction is applied or lost, and the sizes show its effect.
     private func isSettled(now: UInt64, _ space: HistorySpace) -> Bool {
         space.isSwept && (space.compactRevision >= compacted || sinceEarly(now) >= Self.earlyInterval)
     }
@@ -171,8 +180,8 @@ package struct AutoCompactor {
         compacted + (space.currentRevision - compacted + 1) / 2
     }
 
-    /// An early compaction waits for the end of a sweep or of an interval. No event reports either. History that
-    /// leaves its retention is noticed at the next sample.
+    /// Returns the next time at which an early compaction may become possible. It waits for the end of a sweep or of an
+    /// interval, and no event reports either. History that leaves its retention is noticed at the next sample.
     private func nextEarlyChance(now: UInt64, _ space: HistorySpace) -> UInt64 {
         guard space.isLarge else { return .max }
         guard space.isSwept else { return 0 }

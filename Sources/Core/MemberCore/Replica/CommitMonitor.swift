@@ -1,14 +1,14 @@
 package import MartletPrimitives
 
-/// Notices that a leader's entries reach no majority although the majority answers it.
+/// Notices that a leader's entries reach no majority, although a majority responds to the leader.
 ///
-/// Raft takes such a leader for healthy, and it confirms reads, because heartbeats suffice for both. The usual cause is a
-/// link that drops large packets. There the leadership may also come and go, so the time of all terms is added up until
-/// an entry is committed. Owner: `ReplicaTurn`.
+/// Raft considers such a leader healthy and confirms its reads, because heartbeats suffice for both. The usual cause is
+/// a link that drops large packets. Leadership may come and go on such a link, so the waiting time of all terms is
+/// added up until an entry is committed. Owner: `ReplicaTurn`.
 package struct CommitMonitor {
     /// The shortest time in which a client's request can time out.
     package static let patienceNanoseconds: UInt64 = 5_000_000_000
-    /// Answers in the first moments may have been sent before the members were lost altogether.
+    /// Responses are ignored for this long after the wait begins, because their senders may have failed since.
     private static let deafNanoseconds: UInt64 = 1_000_000_000
     /// A connection that hangs is replaced within this time, and the new one carries heartbeats again.
     private static let silenceNanosecondsMax: UInt64 = 10_000_000_000

@@ -58,6 +58,7 @@ struct HeldProposals {
             bytes -= old.reduce(0) { $0 + Self.size($1) }
             proposals.removeAll { $0.tick <= tick }
         }
+
         let oldChanges = changes.filter { $0.tick <= tick }
         changes.removeAll { $0.tick <= tick }
         return (old, oldChanges)

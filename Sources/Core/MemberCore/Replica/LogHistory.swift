@@ -13,7 +13,7 @@ final class LogHistory: LogStorage {
     /// process started; Raft knows the terms of later ones.
     private let terms: [EntryID]
     private let readBytesMax: Int
-    /// The answer to the last read, contiguous; dropped when the next one comes or when it has not been used for long.
+    /// The contiguous entries of the last read. They are dropped at the next read, or after some ticks without use.
     private var cache: [Entry] = []
     private var ticksSinceUse = 0
     private var wanted: [LogRead] = []
@@ -36,6 +36,7 @@ final class LogHistory: LogStorage {
             ticksSinceUse = 0
             return slice(from: Int(from.rawValue - first.index.rawValue), to: to, bytesMax: bytesMax)
         }
+
         if wanted.count < Self.wantedMax, !wanted.contains(where: { $0.from == from }) {
             wanted.append(LogRead(from: from, to: to, bytesMax: readBytesMax))
         }
@@ -65,7 +66,7 @@ final class LogHistory: LogStorage {
         return wanted.removeFirst()
     }
 
-    /// Takes the answer to a read; empty when there was nothing to read.
+    /// Stores the result of a read. `entries` is empty if the log no longer has them.
     func respond(_ entries: [Entry]) {
         isReading = false
         ticksSinceUse = 0

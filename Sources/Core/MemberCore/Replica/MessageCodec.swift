@@ -29,6 +29,7 @@ package enum MessageCodec {
         let fields = fields(of: message)
         let snapshot = message.snapshot.map(record(of:))
         let number = RaftMessageCodec.entryFieldNumber
+
         let sizes = message.entries.map {
             RaftEntryCodec.size(
                 type: Int32($0.kind.rawValue), term: $0.term.rawValue, index: $0.index.rawValue,
@@ -37,6 +38,7 @@ package enum MessageCodec {
         let size =
             RaftMessageCodec.sizeWithoutEntries(fields, contextCount: message.context.count, snapshot: snapshot)
             + sizes.reduce(0) { $0 + ProtoSize.message(number, count: $1) }
+
         return Bytes(count: size) { buffer in
             var writer = ProtoWriter(buffer)
             RaftMessageCodec.writeHead(to: &writer, fields)
@@ -91,6 +93,7 @@ package enum MessageCodec {
     package static func decode(_ bytes: UnsafeRawBufferPointer) throws(Failure) -> Message {
         let view: RaftMessageView
         do throws(WireError) { view = try RaftMessageView(decoding: bytes) } catch { throw .encoding("\(error)") }
+
         let fields = view.fields
         guard let type = UInt8(exactly: fields.type).flatMap(MessageType.init(rawValue:)) else {
             throw .field("type \(fields.type)")
@@ -100,6 +103,7 @@ package enum MessageCodec {
         for number in [fields.term, fields.logTerm, fields.index, fields.commit, fields.rejectHint] {
             guard number < numberMax else { throw .field("number \(number)") }
         }
+
         var message = Message(
             type: type, to: MemberID(fields.to), from: MemberID(fields.from), term: Term(fields.term),
             logTerm: Term(fields.logTerm), index: LogIndex(fields.index), commit: LogIndex(fields.commit),
@@ -110,6 +114,7 @@ package enum MessageCodec {
         message.recovery = fields.recovery
         message.knowsReceiver = fields.knowsReceiver
         message.fence = EntryID(term: Term(fields.fenceTerm), index: LogIndex(fields.fenceIndex))
+
         message.entries.reserveCapacity(view.entries.count)
         for entry in view.entries { message.entries.append(try decode(entry)) }
         message.snapshot = try view.snapshot.map { (record) throws(Failure) in try decode(record) }

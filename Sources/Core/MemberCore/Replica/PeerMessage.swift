@@ -1,15 +1,15 @@
 import MartletPrimitives
 package import MartletRaftCore
 
-/// A message from another member, by its meaning. On the wire everything is a `Message` (`raftpb.Message`), whose fields
-/// mean different things for each type. This file alone knows how the replica's own messages use those fields.
+/// A decoded message from another member. On the wire everything is a `Message` (`raftpb.Message`), whose fields mean
+/// different things for each type. Only this file knows how the replica's own messages use those fields.
 package struct PeerMessage: Sendable {
     enum Content {
         /// A message for `Raft.step`.
         case raft(Message)
         /// Proposals for the log of the member that leads `term`.
         case proposals(ForwardIdentity, term: Term, payloads: [Bytes])
-        /// The leader's answer to `proposals`. Unless `isTaken`, none of them is in the log.
+        /// The leader's response to `proposals`. Unless `isTaken`, none of them is in the log.
         case receipt(ForwardIdentity, isTaken: Bool)
         /// The last entry of the sender's log. If the sender `asks`, it wants to know the receiver's.
         case logEnd(EntryID, asks: Bool, bootstrap: UInt64)
@@ -17,7 +17,7 @@ package struct PeerMessage: Sendable {
         case malformed
     }
 
-    /// The part that the sender claims, which decides what `PeerNonces` demands of it.
+    /// The role that the sender claims, which decides what `PeerNonces` requires of the message.
     enum Claim {
         case leader
         case candidate
@@ -50,6 +50,7 @@ package struct PeerMessage: Sendable {
         if wire.context == Message.logEndContext {
             return .logEnd(EntryID(term: wire.logTerm, index: wire.index), asks: wire.reject, bootstrap: wire.bootstrap)
         }
+
         guard let identity = ForwardIdentity(wire.context), wire.entries.allSatisfy({ $0.kind == .normal }) else {
             return .malformed
         }
@@ -91,7 +92,7 @@ extension Message {
             context: logEndContext)
     }
 
-    /// An answer to a leader that says no more than that this process runs. It confirms no read and names no founding.
+    /// A response that only shows that this process is running. It confirms no read and has no bootstrap ID.
     static func signOfLife(term: Term, from: MemberID, to: MemberID) -> Message {
         Message(type: .heartbeatResponse, to: to, from: from, term: term)
     }

@@ -50,12 +50,14 @@ struct PeerNonces {
     /// Judges a message that has arrived, and learns its sender's nonce.
     mutating func judge(_ message: PeerMessage, tick: UInt64) -> Verdict {
         if message.claim == .transfer { return .unconfirmed }
+
         let sender = message.from
         if message.echo == own {
             peers[sender] = Peer(nonce: message.nonce, hasEchoed: true)
             if message.claim == .leader { leader = (sender, tick) }
             return .confirmed
         }
+
         if message.nonce != 0, peers[sender]?.hasEchoed != true { peers[sender] = Peer(nonce: message.nonce) }
         return message.claim == .candidate ? .unconfirmed : .refused
     }

@@ -4,8 +4,9 @@ import MartletWire
 
 /// Proposals that one member forwards to the leader, over a network that may lose them.
 ///
-/// The leader answers each message of proposals with a receipt (`PeerMessage.Content`). The sender repeats messages
-/// without one: when the connection to the leader is new, when a later message was answered, and from time to time.
+/// The leader responds to each message of proposals with a receipt (`PeerMessage.Content`). The sender repeats a
+/// message that has no receipt when it reconnects to the leader, when a later message gets a receipt, and after a
+/// timeout.
 extension Replica {
     /// The limit of payload bytes in one forwarded message.
     private static let messageBytesMax = 1 << 20
@@ -26,6 +27,7 @@ extension Replica {
                 dropped.append((proposal.id, .noLeader))
                 continue
             }
+
             if bytes + proposal.payload.count > Self.messageBytesMax, !part.isEmpty {
                 forward(part)
                 part = []
@@ -34,6 +36,7 @@ extension Replica {
             part.append(proposal)
             bytes += proposal.payload.count
         }
+
         if !part.isEmpty { forward(part) }
     }
 
@@ -41,6 +44,7 @@ extension Replica {
         let forward = submitted.forward(
             part, to: raft.leader, term: raft.term, tick: tick, bytesMax: options.forwardedBytesMax)
         if let forward { return send([forward]) }
+
         for proposal in part { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
     }
 
@@ -70,6 +74,7 @@ extension Replica {
     func receive(receipt identity: ForwardIdentity, isTaken: Bool) {
         guard identity.life == options.firstContext else { return }
         guard let (answered, lost) = submitted.acknowledge(identity.number, tick: tick) else { return }
+
         if !isTaken {
             submitted.remove(answered.proposals)
             for proposal in answered.proposals { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
@@ -85,6 +90,7 @@ extension Replica {
         // proposals were lost. A leader that transfers its leadership takes no new ones either; the sender repeats
         // them.
         guard raft.role == .leader, raft.term == term, member != raft.id else { return }
+
         var isTaken = true
         switch taken.judge(identity, from: member, term: raft.term) {
         case .ignored: return
@@ -99,6 +105,7 @@ extension Replica {
             } catch { return }
             taken.note(identity, from: member, isTaken: isTaken)
         }
+
         outbox.append(.receipt(identity, isTaken: isTaken, term: term, from: id, to: member))
     }
 }

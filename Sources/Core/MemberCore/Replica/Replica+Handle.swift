@@ -9,6 +9,7 @@ extension Replica {
             proposals.append(proposal)
             return
         }
+
         // Earlier proposals are submitted first, because this event may end or transfer the leadership.
         submitProposals()
         switch event {
@@ -60,6 +61,7 @@ extension Replica {
         if raft.role == .leader { nonces.noteLeading(raft.id, tick: tick) }
         history.tick()
         repeatForwards()
+
         guard tick > UInt64(options.heldTicksMax) else { return }
         let past = tick - UInt64(options.heldTicksMax)
         if !held.isEmpty {
@@ -67,7 +69,8 @@ extension Replica {
             for proposal in expired.proposals { dropped.append((proposal.id, .noLeader)) }
             for change in expired.changes { dropped.append((change.id, change.reason)) }
         }
-        // This looks at all proposals, so it does not run at every tick.
+
+        // Expiring the submitted proposals scans all of them, so it does not run at every tick.
         if tick % 8 == 0, !submitted.isEmpty { submitted.expire(through: past) }
         refusedReads += reads.expire(through: past)
     }
@@ -75,11 +78,13 @@ extension Replica {
     private func changeApplied(_ index: LogIndex, _ change: ConfigurationChange?) {
         invariant(index > raft.applied, "a membership change is reported after the entries behind it")
         guard let change else { return }
+
         do throws(ConfigurationChangeError) {
             _ = try raft.applyConfigurationChange(change)
         } catch {
             invariantFailed("the state machine made a membership change that Raft refuses: \(error)")
         }
+
         configurationChanged()
         offerSnapshot()
     }
@@ -101,18 +106,25 @@ extension Replica {
     }
 
     private func step(_ message: Message, isConfirmed: Bool) {
-        // A candidate may have been added by an entry that this member has not applied yet. The next leader may not.
+        // The target of a transfer must be a known member. Other messages may come from unknown senders, because a
+        // candidate may have been added by an entry that this member has not applied yet.
         if message.type == .transferLeader, !raft.isMember(message.from) { return }
         if contradiction?.isLossOfLog == true { return }
-        // To the leader this is a lost message. It sends the entries again, and heartbeats are still answered.
+
+        // New entries are dropped while too many wait to be applied. To the leader that looks like a lost message, so
+        // it sends them again. Heartbeats still get responses.
         if raft.isApplyBehind, message.type == .append, !message.entries.isEmpty { return }
+
         do throws(RaftError) {
             let asksForVote = message.type == .vote || message.type == .preVote
             let loss: RaftError? = loss(provenBy: message)
-            // A request that was made for an earlier process may be older than the candidate's knowledge of it.
+
+            // A proof of loss counts only in a confirmed message. The same holds for a vote request to an empty member:
+            // if it was meant for an earlier process, the candidate may have learned since that this member has served.
             let mayKnow = loss != nil || isEmpty && asksForVote && message.index > Bootstrap.position.index
             if mayKnow, !isConfirmed { return askForEcho(message) }
             if let loss { throw loss }
+
             if asksForVote, isAcceptingLoss {
                 hear(message.from, last: message.candidateLastEntry, bootstrap: message.bootstrap)
             }
@@ -124,6 +136,7 @@ extension Replica {
                 if faults.last != error, faults.count < 16 { faults.append(error) }
             case .unknownSender, .misaddressed, .malformed: break
             }
+
             guard error.isContradiction else { return }
             invariant(isConfirmed, "a message that may be forged proves a contradiction")
             contradiction = contradiction ?? error
@@ -135,6 +148,7 @@ extension Replica {
     private func askForEcho(_ message: Message) {
         guard message.from != raft.id, message.from != .none else { return }
         if let echoRequest, echoRequest.member == message.from, echoRequest.tick == tick { return }
+
         echoRequest = (message.from, tick)
         outbox.append(.signOfLife(term: min(message.term, raft.term), from: raft.id, to: message.from))
     }
@@ -155,11 +169,13 @@ extension Replica {
             // A leader that lacks committed entries would give a read index that is too low.
             if reads.hasWaiting || reads.isAsking, contradiction == nil { askForReads() }
         } while hasReady
+
         if !outbox.isEmpty {
             actions.messages.append(contentsOf: outbox)
             outbox.removeAll(keepingCapacity: true)
         }
         for position in actions.messages.indices { stamp(&actions.messages[position]) }
+
         if !dropped.isEmpty {
             actions.dropped.append(contentsOf: dropped)
             dropped.removeAll(keepingCapacity: true)
@@ -172,6 +188,8 @@ extension Replica {
             for fault in faults { actions.notes.append(.refusedMessage(fault)) }
             faults.removeAll()
         }
+
+        // Raft forgets the entries that are gone from disk, and the log may drop those that the store has persisted.
         if logStart > raft.firstIndex { raft.compactLog(through: logStart.advanced(by: -1)) }
         let unneeded = min(persisted, applied)
         if unneeded > cut {
@@ -182,8 +200,8 @@ extension Replica {
         if let read = history.nextRead() { actions.logItems.append(.read(read)) }
     }
 
-    /// Never inlined: in release builds Swift 6.3's optimizer merged this read of `raft` with the change that follows
-    /// it in the loop. The overlapping access ended the process.
+    /// This getter must not be inlined. In release builds, Swift 6.3's optimizer merges this read of `raft` with the
+    /// mutation that follows it in the loop, and the overlapping access crashes the process.
     private var hasReady: Bool {
         @inline(never) get { raft.hasReady }
     }
@@ -206,6 +224,7 @@ extension Replica {
             invariant(first.index == handedOut.advanced(by: 1), "entry \(first.index) is handed out after \(handedOut)")
             handedOut = handedOut.advanced(by: ready.committed.count)
             invariant(handedOut <= min(raft.commit, raft.durableIndex), "entry \(handedOut) is handed out too early")
+
             follow(committed: ready.committed)
             backlog.add(ready.committed)
             // Usually this round has no committed entries yet, and assigning the array avoids a copy.
@@ -215,14 +234,17 @@ extension Replica {
                 actions.committed.append(contentsOf: ready.committed)
             }
         }
+
         append(ready, to: &actions)
         if !ready.messages.isEmpty { actions.messages.append(contentsOf: ready.messages) }
+
         for state in ready.readStates {
             for read in reads.respond(state.context) {
                 actions.reads.append(ReadState(context: read.context, index: state.index))
             }
         }
         for number in ready.abortedReads { reads.takeBack(number) }
+
         if let softState = ready.softState {
             actions.notes.append(.roleChanged(softState, term: raft.term))
             if softState.role == .leader {
@@ -239,9 +261,11 @@ extension Replica {
     private func append(_ ready: Ready, to actions: inout ReplicaActions) {
         if let hardState = ready.hardState { waitingHardState = hardState }
         guard ready.mustSync || !ready.appends.isEmpty || !ready.messagesAfterAppend.isEmpty else { return }
+
         noteFences(in: ready.appends)
         var promises = ready.messagesAfterAppend
         for position in promises.indices { stamp(&promises[position]) }
+
         actions.logItems.append(
             .append(
                 AppendBatch(

@@ -2,8 +2,8 @@ import MartletPrimitives
 import MartletRaftCore
 
 extension Replica {
-    /// Checks the invariants that hold after each `collect`. It looks at every waiting request, so only tests and the
-    /// simulator call it. The cheap invariants stand where the state changes.
+    /// Checks the invariants that hold after each `collect`. It scans every waiting request, so only tests and the
+    /// simulator call it. The cheap invariants are checked where the state changes.
     package func checkInvariants() {
         raft.checkInvariants()
         invariant(applied == raft.applied, "Raft was not told what is applied")

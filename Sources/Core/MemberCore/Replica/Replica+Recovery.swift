@@ -2,12 +2,12 @@ import MartletPrimitives
 import MartletRaftCore
 import MartletStateMachine
 
-/// What the other members say of their logs to a member whose operator has accepted a loss.
+/// Collects the last log entries that other members report, on a member whose operator has accepted a data loss.
 ///
 /// The operator gives up only the writes that no running member has. So the member first listens, and then supports no
 /// candidate, not even itself, whose log ends before that of a member that it still hears.
 struct LossAcceptance {
-    /// The member listens this long before it votes, and believes an answer for as long.
+    /// The member listens this long before it votes. A member's report also expires after this time.
     private let patienceTicks: UInt64
     private let firstTick: UInt64
     private var ends: [(member: MemberID, last: EntryID, tick: UInt64)] = []
@@ -35,7 +35,7 @@ struct LossAcceptance {
     }
 }
 
-/// The ways into and out of a recovery (Raft+Recovery.swift).
+/// Begins and ends the recovery from a lost log. Raft+Recovery.swift explains the protocol and its fence entries.
 extension Replica {
     /// True from the operator's override until this member has a committed entry of a new leader.
     package var isAcceptingLoss: Bool { acceptance != nil }
@@ -67,6 +67,7 @@ extension Replica {
             raft.candidateLastMin = .zero
             return
         }
+
         raft.candidateLastMin = acceptance.candidateLastMin(tick: tick)
         let members: [MemberID] = configuration.voters + configuration.learners
         for member in members.isEmpty ? firstMembers : members where member != id {
@@ -90,15 +91,16 @@ extension Replica {
         }
     }
 
-    /// Tells the receiver how far its log must reach. Appends to members that have acknowledged that much go without,
-    /// so that they share one encoding.
+    /// Adds the fence of the receiver's last recovery, which tells the receiver how far its log must reach. Appends to
+    /// members that have acknowledged their fence omit it, so that those appends can share one encoding.
     func stampFence(_ message: inout Message) {
         guard let fence = fences[message.to], message.type != .append || raft.match(of: message.to) < fence.index
         else { return }
         message.fence = fence
     }
 
-    /// Returns the loss that a message proves to a member that knows of none; nil if it proves none.
+    /// Returns an error if the message proves that this member's disk was wiped or replaced by an old copy. Returns nil
+    /// otherwise, and also if this member already knows of a loss.
     func loss(provenBy message: Message) -> RaftError? {
         if isEmpty, message.knowsReceiver { return .wiped(message.from) }
         guard !knowsOfLoss, raft.last.precedes(message.fence), !raft.isOtherBootstrap(message.bootstrap) else {

@@ -12,6 +12,7 @@ extension Replica {
     func submitProposals() {
         guard !proposals.isEmpty else { return }
         defer { proposals.removeAll(keepingCapacity: true) }
+
         if held.hasProposals { handOver() }
         if canPropose {
             submit(proposals[...])
@@ -81,11 +82,13 @@ extension Replica {
     /// Finds submitted proposals among entries that were just committed.
     func follow(committed entries: [Entry]) {
         if submitted.isEmpty, submittedChanges.isEmpty { return }
+
         for entry in entries {
             if entry.term > committedTerm {
                 committedTerm = entry.term
                 resolveLost(at: entry)
             }
+
             if entry.kind.changesConfiguration {
                 submittedChanges.removeAll { $0.index == entry.index }
             } else if let id = entry.payload.withUnsafeBytes({ Self.requestID($0) }) {
@@ -109,6 +112,7 @@ extension Replica {
         reads.takeBackStale(
             leader: leads ? .none : raft.leader, term: raft.term, askedThrough: tick >= retry ? tick - retry : nil)
         guard reads.hasWaiting else { return }
+
         if leads {
             let number = reads.ask(leader: .none, term: raft.term, tick: tick)
             // If Raft refuses the request, the reads wait for the next round.

@@ -4,10 +4,12 @@
 // Owner: the replica thread in production, the simulator's loop in tests. Synchronous and deterministic: the same
 // events give the same actions.
 //
-// Invariants: actions of one `collect` are carried out in the order of the calls; entries reach `committed` once each,
-// in log order, and only when they are durable here; proposals and reads wait, bounded, while there is no leader,
-// instead of being refused; a proposal that a leader or the network has lost is submitted again, and none is applied
-// twice; there is at most one `LogRead` without its answer.
+// Invariants:
+// - The caller executes the actions of successive `collect` calls in order.
+// - Entries reach `committed` once each, in log order, and only when they are durable here.
+// - While there is no leader, proposals and reads wait within limits instead of being refused.
+// - A proposal that a leader or the network has lost is submitted again, and none is applied twice.
+// - At most one `LogRead` is outstanding.
 
 package import MartletPrimitives
 package import MartletRaftCore
@@ -50,7 +52,9 @@ package final class Replica {
     var backlog = ApplyBacklog() {
         didSet { raft.isApplyBehind = backlog.bytes > options.unappliedBytesMax }
     }
+    /// The last entry that the store has persisted.
     var persisted: LogIndex
+    /// The last entry that the log's owner was allowed to drop.
     var cut: LogIndex
     /// The first entry on disk.
     var logStart: LogIndex
@@ -62,11 +66,11 @@ package final class Replica {
     package private(set) var hasPeers = false
     /// Set when this member should lead as soon as it is the only voter.
     var campaignsWhenSole = false
-    /// The members that have served clients, by this member's state.
+    /// The members that have served clients, according to this member's state.
     var started: [MemberID] = []
     /// The members that this one knows before its first snapshot.
     var firstMembers: [MemberID] = []
-    /// True if this process has recovered, recovers, or was told to accept a loss. Nobody can prove a loss to it then.
+    /// True if this process has begun a recovery or was told to accept a loss. `loss(provenBy:)` then reports nothing.
     var knowsOfLoss = false
     var acceptance: LossAcceptance?
     /// The fence of each member's last recovery, in the store or in the log.
@@ -90,13 +94,16 @@ package final class Replica {
             if case .pair? = LogRecord(entry) { restored.lastPairRecord = entry.index }
         }
         raft = Raft(configuration: configuration, restored: restored, storage: history, random: random)
+
         nonces = PeerNonces(own: options.nonce, electionTicks: configuration.electionTicks)
         reads = WaitingReads(firstNumber: options.firstContext)
+
         applied = raft.applied
         handedOut = applied
         persisted = applied
         cut = applied
         logStart = raft.firstIndex
+
         raft.fencePayload = { LogRecord.fence($0).payload }
         configurationChanged()
         offerSnapshot()
@@ -137,10 +144,10 @@ package final class Replica {
     /// True while this member neither votes nor counts, because it has lost its log.
     package var isRecovering: Bool { raft.isRecovering }
 
-    /// The members whose answers this leader does not count, because they recover; meaningful on a leader only.
+    /// The members whose responses this leader does not count, because they are recovering. Valid only on a leader.
     package var recoveringMembers: [MemberID] { progress.filter { !$0.progress.counts(commit: commit) }.map(\.member) }
 
-    /// True if this member has nothing but its founding, and takes that for all that it has ever had.
+    /// True if this member has at most the bootstrap state, and has no evidence that it ever had more.
     var isEmpty: Bool {
         raft.lastIndex <= Bootstrap.position.index && !started.contains(id) && !knowsOfLoss
     }
@@ -167,6 +174,7 @@ package final class Replica {
 
     // MARK: Helpers
 
+    /// Adds the fields that Raft does not set: the nonces, and the facts from which the receiver detects a lost disk.
     func stamp(_ message: inout Message) {
         nonces.stamp(&message)
         message.knowsReceiver = started.contains(message.to)

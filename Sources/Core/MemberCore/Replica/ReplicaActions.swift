@@ -75,14 +75,14 @@ package enum ReplicaNote: Sendable {
     case commitStalled(after: LogIndex)
     /// Another member sent an implausible or contradictory message.
     case refusedMessage(RaftError)
-    /// The leader's log and this member's cannot both be right. The process soon ends with `ReplicaActions.end`.
+    /// The leader's log and this member's cannot both be right. `ReplicaActions.end` soon stops this member.
     case contradicted(RaftError)
     /// History is compacted ahead of schedule to free space.
     case compactsEarly(AutoCompactor.Compaction, HistorySpace)
 }
 
-/// The results of one turn of the replica. The owner carries them out in the order of the properties, so that state is
-/// published before any answer that depends on it. Reused from turn to turn.
+/// The results of one turn of the replica. The owner executes them in the order of the properties, so that state is
+/// published before any response that depends on it. The value is reused from turn to turn.
 package struct ReplicaActions: Sendable {
     /// To be published for the other threads.
     package var published = RaftView()
@@ -99,14 +99,14 @@ package struct ReplicaActions: Sendable {
     package var committed: [Entry] = []
     /// Work for the owner of the log, in order.
     package var logItems: [LogItem] = []
-    /// Reads that may be answered once their index is applied.
+    /// Reads that may be served once their index is applied.
     package var reads: [ReadState] = []
     /// Reads that are refused because they waited too long for a leader, or because the queue is full.
     package var refusedReads: [UInt64] = []
     /// Proposals that are not in the log, with the reason.
     package var dropped: [(id: UInt64, error: ProposalError)] = []
     package var notes: [ReplicaNote] = []
-    /// The process must end now, with this reason.
+    /// If this is set, the member must stop now for this reason.
     package var end: RaftError?
 
     /// Proposals that the member made itself. They are already submitted, and are listed for the simulator to track.

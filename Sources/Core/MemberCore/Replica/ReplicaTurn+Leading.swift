@@ -13,10 +13,12 @@ extension ReplicaTurn {
     mutating func lead(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         actions.matchIndexes = Dictionary(uniqueKeysWithValues: replica.progress.map { ($0.member, $0.progress.match) })
         actions.recoveringMembers = replica.recoveringMembers
+
         guard isLeasePrimary, !view.isCorrupt else { return }
         revokeExpired(now: now, view, into: &actions)
         published.isRevokingLeases = lessor.isRevoking
         proposeCheckpoints(now: now, into: &actions)
+
         // The disk and the flags of a store-only member must not shorten the servers' history.
         if !isStoreOnly { compact(now: now, view, into: &actions) }
     }
@@ -49,14 +51,16 @@ extension ReplicaTurn {
         let alarms = stateMachine.published.withLock { $0.alarms }
         // An alarm NOSPACE that an operator raised causes no early compaction.
         let isQuotaFull = !hasRoom && alarms.contains { $0.kind == .noSpace }
-        // Of another member's disk, the leader knows only the alarm.
+        // The leader learns that another member's disk is full only through that member's alarm.
         let isDiskFull = view.isDiskFull || alarms.contains { $0.kind == .diskFull }
+
         let space = HistorySpace(
             numbers, quota: options.quota, diskCapacityBytes: isDiskFull ? 0 : view.diskCapacityBytes,
             isOutOfSpace: isDiskFull || isQuotaFull)
         let givesWay = autoCompactor.isOff && space.isCrowding && stateMachine.store.hasAPIServer
         let due = givesWay ? autoCompactor.giveWay(now: now, space) : autoCompactor.due(now: now, space)
         guard let compaction = due else { return }
+
         if compaction.reason != .scheduled { actions.notes.append(.compactsEarly(compaction, space)) }
         propose(
             InternalRaftRequest.FieldNumber.compaction, CompactionRequest(revision: compaction.revision).encoded(),

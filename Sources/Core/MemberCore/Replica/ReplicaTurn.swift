@@ -2,10 +2,10 @@
 // should not lead, does a leader's periodic work, and collects the actions that follow.
 //
 // Callers: `ReplicaThread` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `step`, and
-// carries out the actions.
+// executes the actions.
 //
-// Invariants: the lessor counts down only on a leader that has applied everything from before its term; a member whose
-// state is wrong ends no lease and compacts nothing.
+// Invariants: the lessor counts down only on a leader that has applied everything from before its term. A corrupt
+// member proposes neither the expiry of a lease nor a compaction.
 
 import MartletLeasing
 import MartletMVCC
@@ -54,8 +54,8 @@ package struct ReplicaTurn {
     private var awaitsStarts = true
     /// The content of a `LogRecord.pair`, if the cluster has two voters.
     private var pair: Bytes?
-    /// The last such record that this member has appended. A leader repeats it in each term and on each new connection,
-    /// because the other voter may have been upgraded from a release that applied the record as nothing.
+    /// The last pair record that this member has appended. A leader repeats it in each term and on each new connection,
+    /// because the other voter may have been upgraded from a release that ignored the record.
     private var appendedPair: (pair: Bytes, term: Term)?
 
     var lessor: Lessor { stateMachine.lessor }
@@ -80,6 +80,7 @@ package struct ReplicaTurn {
         guard published.servesReadsLocally, !hasPeers, replica.applied == replica.lastIndex, parting == nil else {
             return nextTick
         }
+
         return max(nextTick, min(nextTick + Self.restNanoseconds, lessor.idleUntil, autoCompactor.idleUntil))
     }
 
@@ -95,11 +96,13 @@ package struct ReplicaTurn {
         _ events: [ReplicaEvent], now: UInt64, view: ReplicaView, into actions: inout ReplicaActions
     ) {
         actions.removeAll()
-        // Revocations that have waited for a write go before it, so that it cannot use their leases.
+
+        // Deferred revocations are proposed before the next write, so that the write cannot use an expired lease.
         if published.isRevokingLeases, events.contains(where: \.isProposal) {
             lessor.endDeferrals()
             revokeExpired(now: now, view, into: &actions)
         }
+
         var hasApplied = false
         for event in events {
             if case .applied = event { hasApplied = true }
@@ -111,9 +114,11 @@ package struct ReplicaTurn {
             }
             replica.handle(event)
         }
+
         if hasApplied, awaitsStarts { noteStarts() }
         if hasApplied, published.isRevokingLeases { revokeExpired(now: now, view, into: &actions) }
         if now >= nextTick { tick(now: now, view, into: &actions) }
+
         replica.collect(into: &actions)
         if let reason = replica.contradiction { part(reason, now: now, into: &actions) }
         followLeadership(now: now)
@@ -124,15 +129,18 @@ package struct ReplicaTurn {
         if now - nextTick > options.tickNanoseconds, replica.isLeader, replica.hasPeers {
             actions.notes.append(.lateHeartbeats(members: replica.progress.count - 1, nanoseconds: now - nextTick))
         }
+
         watchApply()
         if replica.isLeader { leaveLeadership(now: now, view, into: &actions) }
         replica.handle(.tick)
         lessor.sweep()
         if replica.isLeader { lead(now: now, view, into: &actions) }
         watchCommits(now: now, into: &actions)
+
         if let pair, appendedPair?.pair != pair || appendedPair?.term != replica.term {
             if replica.recordPair(pair) { appendedPair = (pair, replica.term) }
         }
+
         // Ticks lost in a stall are not made up for: no other member could have been heard in that time.
         nextTick = now + options.tickNanoseconds
     }
@@ -141,6 +149,7 @@ package struct ReplicaTurn {
         commitMonitor.tick(
             commit: replica.commit, durable: replica.raft.durableIndex, isLeader: replica.isLeader,
             nanoseconds: options.tickNanoseconds)
+
         let isStalled =
             commitMonitor.isListening
             && commitMonitor.isStalled(at: replica.id, voters: replica.configuration.voters, now: now)
@@ -148,12 +157,14 @@ package struct ReplicaTurn {
         published.isCommitStalled = isStalled
     }
 
+    /// Tells the replica which members have started, which are store-only, and whether a pair of voters is settled.
     private mutating func noteStarts() {
         let state = stateMachine.published.withLock { $0 }
         pair = state.table.pair(clusterID: stateMachine.identity.clusterID)
         replica.started = state.members.filter { !$0.clientURLs.isEmpty }.map(\.id)
         replica.raft.reserves = state.table.storeOnly
         replica.raft.isPairSettled = pair != nil && pair == state.recordedPair
+
         awaitsStarts = replica.started.count < state.members.count || (pair != nil && pair != state.recordedPair)
     }
 
@@ -161,6 +172,7 @@ package struct ReplicaTurn {
     private mutating func followLeadership(now: UInt64) {
         let leads = replica.isReadyLeader
         guard leads != isLeasePrimary else { return }
+
         isLeasePrimary = leads
         published.isRevokingLeases = false
         guard leads else { return lessor.demote() }
@@ -175,14 +187,17 @@ package struct ReplicaTurn {
         (published.isRecovering, published.isEmpty) = (replica.isRecovering, replica.isEmpty)
         published.isAcceptingLoss = replica.isAcceptingLoss
         published.longerMember = replica.longerMember
+
         if replica.leader != .none {
             published.leaderlessSince = 0
         } else if published.leader != .none {
             published.leaderlessSince = now
         }
         published.leader = replica.leader
+
         if published.isLeader, !replica.isLeader { actions.matchIndexes = [:] }
         published.isLeader = replica.isLeader
+
         // Local reads are unsafe beside a learner, which may apply and serve an entry before this leader does.
         published.servesReadsLocally = replica.isSoleVoterLeader && !replica.hasPeers && replica.isReadyLeader
         published.awaitsApplied = published.isRevokingLeases || replica.isLeader && !replica.isReadyLeader
@@ -191,13 +206,15 @@ package struct ReplicaTurn {
 
     // MARK: Exit
 
-    /// Ends this member, because the leader's log and its own cannot both be right. The others are told first.
+    /// Stops this member, because the leader's log and its own cannot both be right. The first call sets a deadline,
+    /// which leaves time to tell the other members. A call after the deadline sets `actions.end`.
     private mutating func part(_ reason: RaftError, now: UInt64, into actions: inout ReplicaActions) {
         if let parting {
             if now >= parting.end { actions.end = parting.reason }
             return
         }
-        // A member that is to recover has nothing to tell.
+
+        // A member that has only lost its log will recover. It raises no alarm, so it needs no delay.
         parting = (reason, now + (reason.isLossOfLog ? 0 : Self.partingNanoseconds))
         published.refusesClients = true
         actions.notes.append(.contradicted(reason))

@@ -3,7 +3,7 @@ package import MartletPrimitives
 package import MartletRaftCore
 import MartletWire
 
-/// One request for the log: the encoded `InternalRaftRequest` and the ID that matches it to its answer.
+/// One request for the log: the encoded `InternalRaftRequest` and the ID that matches it to its response.
 package struct Proposal: Sendable {
     package let id: UInt64
     package let payload: Bytes
@@ -46,7 +46,7 @@ package enum ReplicaEvent: Sendable {
     case changeApplied(index: LogIndex, change: ConfigurationChange?)
     /// Everything up to this append number is on disk.
     case appendDurable(through: UInt64)
-    /// The state machine has learned the ID of the cluster's founding. Sent once, before the `.applied` of that entry.
+    /// The state machine has learned the cluster's bootstrap ID. Sent once, before the `.applied` of that entry.
     case founded(UInt64)
     /// The state machine has applied through this index.
     case applied(through: LogIndex)
@@ -56,9 +56,9 @@ package enum ReplicaEvent: Sendable {
     case persisted(through: LogIndex)
     /// The log on disk begins at this entry now. Earlier ones are gone.
     case logBegins(at: LogIndex)
-    /// The answer to `LogItem.read`: entries from `LogRead.from` on, without gaps, at least one.
+    /// The response to `LogItem.read`: at least one entry, from `LogRead.from` on and without gaps.
     case logEntries([Entry])
-    /// The answer to `LogItem.read` when the entries are gone. A `.logBegins` event reports the new start of the log.
+    /// The response to `LogItem.read` when the entries are gone. A `.logBegins` event reports the log's new start.
     case logUnavailable
     /// A linearizable read asks for its index. Contexts do not repeat while one is waiting.
     case read(context: UInt64)
@@ -69,15 +69,16 @@ package enum ReplicaEvent: Sendable {
     case transferLeadership(to: MemberID)
     /// Messages to this member are probably lost.
     case unreachable(MemberID)
-    /// A working connection to this member broke, so its process has probably ended. If the member was the leader, the
+    /// A working connection to this member broke, so its process has probably exited. If the member was the leader, the
     /// election timeout is shortened.
     case disconnected(MemberID)
     /// The connection to this member has just opened. Messages sent earlier may be lost.
     case connected(MemberID)
     /// Reports the success or failure of a `.snapshot` message. Required for each one in `ReplicaActions.messages`.
     case snapshotSent(to: MemberID, succeeded: Bool)
-    /// Gives up leadership because the log's disk does not answer or the state is wrong. Transfers to the pending target,
-    /// else to the most up-to-date voter; without one, steps down. No effect on a follower or a sole voter. May be repeated.
+    /// Gives up leadership because this member is stalled or corrupt. Transfers to the pending target, or else to the
+    /// best successor, and steps down if that fails. It has no effect on a follower or a sole voter, and may be
+    /// repeated.
     case abdicate
     /// The operator lets a recovering member vote, and accepts the loss of the writes that no running member has.
     case acceptLoss
@@ -119,13 +120,13 @@ package struct ReplicaOptions: Sendable {
     package var heldBytesMax = 16 << 20
     /// The byte limit for unacknowledged forwarded proposals; more are dropped with `.uncommittedBytesExceeded`.
     package var forwardedBytesMax = 64 << 20
-    /// After this many ticks without an answer a follower sends its oldest proposals again.
+    /// After this many ticks without a receipt, a follower sends its oldest proposals again.
     package var forwardRetryTicks = 5
     /// After this many ticks proposals and reads that wait are dropped.
     package var heldTicksMax = 70
     /// The limit of reads that wait for their index; more are refused.
     package var waitingReadsMax = 1 << 16
-    /// After this many ticks without an answer a follower asks the leader for the read index again.
+    /// After this many ticks without a response, a follower asks the leader for the read index again.
     package var readRetryTicks = 5
     /// Payload bytes of one `LogRead`.
     package var logReadBytesMax = 4 << 20
@@ -134,8 +135,8 @@ package struct ReplicaOptions: Sendable {
     package var firstContext: UInt64 = 1
     /// A random number that each process draws and reveals only to cluster members. See `PeerNonces`.
     package var nonce: UInt64 = 0
-    /// The election timeouts for which a member listens to the others before it accepts a loss. A member of version 0.3
-    /// is heard only when it campaigns, which takes up to two.
+    /// The number of election timeouts for which a member listens to the others before it accepts a loss. A member of
+    /// version 0.3 is heard only when it campaigns, which takes up to two timeouts.
     package var listeningElections = 3
 
     package init() {}

@@ -26,7 +26,8 @@ struct SubmittedProposals {
         let place: UInt64
     }
 
-    /// A message is given one more period of waiting for each of these: 1 Mbit/s with the default heartbeats.
+    /// A message waits one more retry period for each multiple of this size. With the default heartbeat interval, that
+    /// allows for a link of 1 Mbit/s.
     private static let bytesPerRetry = 64 << 10
 
     private var items: [UInt64: Item] = [:]
@@ -67,6 +68,7 @@ struct SubmittedProposals {
     ) -> Forward? {
         let bytes = proposals.reduce(0) { $0 + $1.payload.count + Entry.overheadBytes }
         guard forwards.isEmpty || forwardedBytes + bytes <= bytesMax else { return nil }
+
         add(proposals[...], term: term)
         let forward = Forward(
             number: nextNumber, leader: leader, term: term, proposals: proposals, bytes: bytes, sentTick: tick)
@@ -78,8 +80,8 @@ struct SubmittedProposals {
 
     // MARK: Acknowledgement
 
-    /// Removes the message that the leader has answered. Messages arrive in order, so earlier unanswered
-    /// ones were lost.
+    /// Removes the message that the leader has acknowledged. Messages arrive in order, so earlier messages without a
+    /// receipt were lost, and are returned to be sent again.
     mutating func acknowledge(_ number: UInt64, tick: UInt64) -> (answered: Forward, lost: [Forward])? {
         guard let position = forwards.firstIndex(where: { $0.number == number }) else { return nil }
         let answered = forwards.remove(at: position)
@@ -98,12 +100,13 @@ struct SubmittedProposals {
         return resend(count: forwards.count, tick: tick)
     }
 
-    /// Returns the oldest message for `leader` if it has had no answer for `retryTicks`. The answer to it shows which
+    /// Returns the oldest message for `leader` if it has had no receipt for `retryTicks`. Its receipt will show which
     /// other messages were lost.
     mutating func resendFirst(to leader: MemberID, term: Term, retryTicks: UInt64, tick: UInt64) -> [Forward] {
         dropForwards { $0.leader != leader || $0.term != term }
         guard let first = forwards.first else { return [] }
-        // A large message may still be on its way over a slow link, which each repetition would block for as long again.
+
+        // A large message may still be in transit on a slow link, and each repetition would block that link again.
         let patience = retryTicks * UInt64(1 + first.bytes / Self.bytesPerRetry)
         return tick >= first.sentTick + patience ? resend(count: 1, tick: tick) : []
     }

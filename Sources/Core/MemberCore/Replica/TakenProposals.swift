@@ -1,7 +1,8 @@
 import MartletPrimitives
 import MartletRaftCore
 
-/// Remembers a leader's answers to forwarded proposals in its term, so that a duplicate message is not proposed again.
+/// Remembers which forwarded proposals a leader has accepted or refused in its term, so that a duplicate message is not
+/// proposed again.
 struct TakenProposals {
     /// The number of messages of one member that are remembered. Further ones are ignored, and the member repeats them.
     private static let responsesMax = 1 << 16
@@ -14,7 +15,7 @@ struct TakenProposals {
     /// One process of a member.
     private struct Sender {
         let life: UInt64
-        /// The sender waits for no answer below this number.
+        /// The sender awaits no receipt for messages below this number.
         var lowestNumber: UInt64 = 0
         /// Whether each message was accepted, by message number.
         var answers: [UInt64: Bool] = [:]
@@ -24,6 +25,7 @@ struct TakenProposals {
                 lowestNumber = identity.lowestNumber
                 answers = answers.filter { $0.key >= identity.lowestNumber }
             }
+
             if let isTaken = answers[identity.number] { return isTaken ? .taken : .refused }
             return identity.number >= lowestNumber && answers.count < TakenProposals.responsesMax ? .new : .ignored
         }
@@ -38,6 +40,7 @@ struct TakenProposals {
             self.term = term
             senders = [:]
         }
+
         var lives = senders.removeValue(forKey: member) ?? []
         defer { senders[member] = lives }
         if !lives.contains(where: { $0.life == identity.life }) {
@@ -62,7 +65,7 @@ struct ForwardIdentity {
     let life: UInt64
     /// Counts the messages of a process.
     let number: UInt64
-    /// The lowest number for which the sender still awaits an answer.
+    /// The lowest number for which the sender still awaits a receipt.
     let lowestNumber: UInt64
 
     var encoded: Bytes {

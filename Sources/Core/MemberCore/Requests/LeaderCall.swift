@@ -8,7 +8,7 @@ package import MartletStateMachine
 package struct LeaderCall {
     /// The next thing to do.
     package enum Step: Equatable {
-        /// This member leads and answers the request itself.
+        /// This member leads, and handles the request itself.
         case answer
         /// Ask this member.
         case ask(MemberID)
@@ -16,17 +16,17 @@ package struct LeaderCall {
         case retry
         /// Tell the client that the request has failed.
         case fail(RequestError)
-        /// Tell the client the error that the leader answered.
+        /// Tell the client the error that the leader returned.
         case failWithResponse
     }
 
-    /// The reason why an attempt has brought no answer.
+    /// The reason why an attempt has failed.
     package enum Failure {
         /// The request was not sent: no leader is known, or there is no connection to it.
         case notSent
         /// The member that was asked does not lead, and has done nothing.
         case notLeader
-        /// The connection broke, or time ran out: the leader may have carried out the request.
+        /// The connection broke, or time ran out. The leader may have executed the request.
         case connectionLost
         /// The leader refused the request.
         case refused
@@ -67,8 +67,8 @@ package struct LeaderCall {
         }
     }
 
-    /// Returns whether to end an attempt that has no answer yet and ask the next leader. The old one may hang and keep
-    /// its connection open.
+    /// Returns whether to abandon an attempt that has no response yet, and ask the new leader. The old leader may hang
+    /// and keep its connection open.
     package func isObsolete(asked: MemberID, leader: MemberID) -> Bool { isRepeatable && asked != leader }
 
     /// Asking twice does no harm.

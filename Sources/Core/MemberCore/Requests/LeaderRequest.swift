@@ -1,12 +1,12 @@
 package import MartletPrimitives
 
-/// A request that only the leader can answer: the deadlines of leases, and changes of the membership that depend on the
-/// progress of the other members. A follower forwards it over its connection to the leader.
+/// A request that only the leader can handle, because it needs the deadlines of leases or the progress of the other
+/// members. A follower forwards it over its connection to the leader.
 package enum LeaderRequest: Sendable {
-    /// The body lists lease IDs, and the answer lists their TTLs in seconds, each as 8 bytes little-endian. The TTL is
-    /// 0 for an unknown lease, and `LeaderRequest.pendingRenewal` for a lease that cannot be renewed yet.
+    /// The body lists lease IDs, and the response lists their TTLs in seconds, each as 8 bytes little-endian. The TTL
+    /// is 0 for an unknown lease, and `LeaderRequest.pendingRenewal` for a lease that cannot be renewed yet.
     case leaseRenew
-    // This and the following requests use the API's messages as body and answer.
+    // This and the following requests use the API's messages as body and response.
     case leaseTimeToLive
     case leaseLeases
     case memberAdd
@@ -16,10 +16,10 @@ package enum LeaderRequest: Sendable {
     /// Adds a learner that has shown a join token. The body is the member with its ID and key (`MemberCodec`).
     case memberJoin
 
-    /// The TTL in the answer for a lease whose renewal waits for the log. The caller must ask again.
+    /// The TTL in the response for a lease whose renewal waits for the log. The caller must ask again.
     package static let pendingRenewal: Int64 = -2
 
-    /// The request changes the membership. It must not be carried out twice.
+    /// True if the request changes the membership. It must then not be executed twice.
     package var changesMembers: Bool {
         switch self {
         case .leaseRenew, .leaseTimeToLive, .leaseLeases: false
@@ -27,7 +27,7 @@ package enum LeaderRequest: Sendable {
         }
     }
 
-    /// Encodes the integers of a `leaseRenew` request or answer.
+    /// Encodes the integers of a `leaseRenew` request or response.
     package static func pack(_ values: some Collection<Int64>) -> Bytes {
         Bytes(count: values.count * 8) { buffer in
             for (place, value) in values.enumerated() {

@@ -3,7 +3,7 @@ package import MartletPrimitives
 package import MartletStateMachine
 package import MartletWire
 
-/// Answers requests about leases on the leader, which alone knows their deadlines.
+/// Handles requests about leases on the leader, which alone knows their deadlines.
 ///
 /// Each request has two steps, with a linearizable read between them. The read proves that this member still leads. It
 /// also waits until all acknowledged writes are applied here. With a slow disk, the leader may apply a grant or a
@@ -20,8 +20,8 @@ package struct LeaseResponses {
     /// Leases that are to be renewed do not run out while the read is under way.
     ///
     /// - Parameters:
-    ///   - isCorrupt: a leader with a wrong state is about to hand over; the next leader knows the leases.
-    ///   - isAlone: the read is answered at once (`RequestPath.servesReadsLocally`).
+    ///   - isCorrupt: true if this leader is corrupt. It is about to hand over, so the next leader should respond.
+    ///   - isAlone: true if the read completes at once (`RequestPath.servesReadsLocally`).
     package func begin(
         _ request: LeaderRequest, _ body: Bytes, isCorrupt: Bool, isAlone: Bool, now: UInt64
     ) throws(RequestError) {
@@ -54,6 +54,7 @@ package struct LeaseResponses {
     /// the full TTL from its election.
     private func renew(_ body: Bytes, now: UInt64) throws(RequestError) -> Bytes {
         guard let ids = LeaderRequest.unpack(body) else { throw .malformed }
+
         var answers: [Int64] = []
         answers.reserveCapacity(ids.count)
         for id in ids {
@@ -76,6 +77,7 @@ package struct LeaseResponses {
                 try LeaseTimeToLiveRequest(decoding: bytes)
             })
         else { throw .malformed }
+
         let id = LeaseID(request.id)
         var response = LeaseTimeToLiveResponse(
             header: header, id: request.id, timeToLiveSeconds: -1, grantedSeconds: 0, keys: [])

@@ -19,10 +19,9 @@ package struct MemberCondition {
     /// The reason not to serve a unary call; nil when it is served.
     ///
     /// - Parameters:
-    ///   - isSerializable: for a range: it needs no read index.
-    ///   - requiresLeader: the client fails rather than waits without a leader. Source:
-    /// docs/internals/etcd-behaviour.md,
-    ///     section 1.
+    ///   - isSerializable: returns true for a range that needs no read index.
+    ///   - requiresLeader: returns true if the client wants an error instead of waiting for a leader. Source:
+    ///     docs/internals/etcd-behaviour.md, section 1.
     @inlinable package func refusal(
         of method: RPCMethod, isSerializable: () -> Bool, requiresLeader: () -> Bool
     ) -> RequestError? {
@@ -33,6 +32,7 @@ package struct MemberCondition {
             default: return .notSupportedForLearner
             }
         }
+
         if isCorrupt {
             // A corrupt member still serves calls about alarms and members. Lease calls go to the leader.
             switch method {
@@ -40,6 +40,7 @@ package struct MemberCondition {
             default: break
             }
         }
+
         return !hasLeader && requiresLeader() ? .noLeader : nil
     }
 

@@ -13,8 +13,8 @@ package struct MembershipProposal {
     /// The next thing to do.
     package enum Step {
         case propose(MemberTable.Change)
-        /// Look again after two heartbeat intervals: the progress of members is published once in an interval, so a
-        /// learner may have caught up since, or a voter may have said that it recovers.
+        /// Check again after two heartbeat intervals. The members' progress is published once per interval, so a
+        /// learner may have caught up by then, or a voter may have reported that it is recovering.
         case checkAgain
         case refuse(RequestError)
     }
@@ -57,6 +57,7 @@ package struct MembershipProposal {
             (key, role) = (member.key, member.role)
             return
         }
+
         let message = try? body.withUnsafeBytes { (bytes) throws(WireError) in
             try request == .memberAdd ? MemberRequest.add(decoding: bytes) : .naming(decoding: bytes)
         }
@@ -69,6 +70,7 @@ package struct MembershipProposal {
     /// - Parameter isLeader: false when another member has become the leader since the read.
     package mutating func next(isLeader: Bool, _ situation: MembershipChecks.Situation) -> Step {
         guard isLeader else { return .refuse(.notLeader) }
+
         do throws(MembershipError) {
             let change = try change(situation)
             guard mayCheckAgain, changesQuorum, situation.isStrict, situation.hasUnheardVoter else {
@@ -166,7 +168,7 @@ extension MembershipChecks.Situation {
 }
 
 extension ReplicaEvent {
-    /// The proposal of a membership change. Its answer is found by `change.requestID`.
+    /// The proposal of a membership change. `change.requestID` matches it to its response.
     package static func change(_ change: MemberChange) -> ReplicaEvent {
         .proposeChange(
             id: change.requestID, change: change.configurationChange, kind: .configurationChangeV2,

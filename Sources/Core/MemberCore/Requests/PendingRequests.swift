@@ -17,7 +17,7 @@ package protocol RequestPath {
 
 /// Limits of the requests of one event loop.
 package struct RequestLimits: Sendable {
-    /// The time that a request may wait for its answer.
+    /// The time that a request may wait for its response.
     package var timeoutNanoseconds: UInt64
     /// The largest request that the log takes.
     package var requestBytesMax: Int
@@ -29,18 +29,18 @@ package struct RequestLimits: Sendable {
     }
 }
 
-/// The requests of one event loop that wait for an answer from another thread, from the moment they are admitted.
+/// The admitted requests of one event loop that wait for a response from another thread.
 ///
 /// A write is proposed, or first waits for room (`ProposalBacklog`). A linearizable read asks for its read index. Each
-/// ends once: with the answer, with a refusal, or with a timeout. The outcome of a write that timed out is unknown: it
-/// may still be committed.
+/// request completes once: with the response, a refusal or a timeout. The outcome of a write that timed out is unknown,
+/// because it may still be committed.
 ///
-/// Owner: the event loop. `Waiter` receives the answer.
+/// Owner: the event loop. `Waiter` receives the response.
 package struct PendingRequests<Waiter> {
     package enum ReadStart {
-        /// The published view contains all acknowledged writes, so the read can be answered at once.
+        /// The published view contains all acknowledged writes, so the read can be served at once.
         case now
-        /// The waiter is answered when the state at the read index is applied.
+        /// The waiter gets its response when the read index is applied.
         case waits
         case refused(RequestError)
     }
@@ -51,7 +51,7 @@ package struct PendingRequests<Waiter> {
     /// The timeouts of the requests, ordered by deadline.
     private var timeouts = Deque<Timeout>()
     private var backlog: ProposalBacklog
-    /// Reads with an earlier deadline have been looked at by `newSlowReads`.
+    /// `newSlowReads` has already examined the reads up to this deadline.
     private var slowReadsCountedTo: UInt64 = 0
 
     package init(identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog) {
@@ -76,12 +76,14 @@ package struct PendingRequests<Waiter> {
         _ proposal: Proposal, for waiter: Waiter, through path: some RequestPath, now: UInt64
     ) -> RequestError? {
         guard proposal.payload.count <= limits.requestBytesMax else { return .requestTooLarge }
+
         if path.storeHasRoom, backlog.hasRoom(for: proposal.payload.count) {
             guard path.send(.propose(proposal)) else { return refusal(path) }
             backlog.proposed(proposal)
         } else {
             guard !path.isStopping, backlog.append(proposal) else { return refusal(path) }
         }
+
         wait(for: proposal.id, waiter, now: now)
         return nil
     }
@@ -108,13 +110,14 @@ package struct PendingRequests<Waiter> {
         for waiter: @autoclosure () -> Waiter, through path: some RequestPath, now: @autoclosure () -> UInt64
     ) -> ReadStart {
         if path.servesReadsLocally { return .now }
+
         let id = makeID()
         guard path.send(.read(context: id)) else { return .refused(refusal(path)) }
         wait(for: id, waiter(), now: now(), isRead: true)
         return .waits
     }
 
-    /// Notes that `waiter` waits for the answer to a request that was handed to another thread.
+    /// Notes that `waiter` waits for the response to a request that was handed to another thread.
     package mutating func wait(for id: UInt64, _ waiter: Waiter, now: UInt64, isRead: Bool = false) {
         timeouts.append(Timeout(id: id, deadline: now + limits.timeoutNanoseconds, isRead: isRead))
         waiters[id] = waiter
@@ -127,8 +130,8 @@ package struct PendingRequests<Waiter> {
 
     // MARK: Ending requests
 
-    /// Ends a request that has its answer or was refused, and returns the waiter. Nil for a request that has timed out,
-    /// and for one from before a restart.
+    /// Removes a request that has its response or was refused, and returns its waiter. Returns nil for a request that
+    /// has timed out, and for one from before a restart.
     package mutating func end(_ id: UInt64) -> Waiter? {
         backlog.answered(id)
         return waiters.removeValue(forKey: id)
@@ -151,13 +154,15 @@ package struct PendingRequests<Waiter> {
     package mutating func newSlowReads(patience: UInt64, now: UInt64) -> Int {
         let bound = now + limits.timeoutNanoseconds - patience
         defer { slowReadsCountedTo = bound }
+
         var count = 0
-        // The deadlines ascend, so the search passes only requests that came since the last call.
+        // The deadlines ascend, so a binary search skips the requests that earlier calls have examined.
         var (low, high) = (timeouts.startIndex, timeouts.endIndex)
         while low < high {
             let middle = (low + high) / 2
             if timeouts[middle].deadline <= slowReadsCountedTo { low = middle + 1 } else { high = middle }
         }
+
         while low < timeouts.endIndex, timeouts[low].deadline <= bound {
             if timeouts[low].isRead, waiters[timeouts[low].id] != nil { count += 1 }
             low += 1

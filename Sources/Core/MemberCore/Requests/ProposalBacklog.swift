@@ -23,7 +23,7 @@ package struct ProposalBacklog {
 
     private var waiting = Deque<Proposal>()
     private let waitingBytes: WaitingBytes
-    /// The bytes of each large payload that is proposed and not answered.
+    /// The size of each large payload that is proposed and has no response yet, by request ID.
     private var proposed: [UInt64: Int] = [:]
     private var proposedBytes = 0
     private let proposedBytesShare: Int

@@ -41,11 +41,13 @@ package struct Publication {
         guard succeeded, let stored = members.first(where: { $0.id == stateMachine.identity.memberID }) else {
             return .retry
         }
+
         var own = stored
         own.name = name
         own.clientURLs = clientURLs
         own.key = key
-        // Strings are equal if they look the same, and a name may have changed only in its bytes.
+
+        // Swift compares strings by Unicode equivalence, so a change of the name's bytes needs its own check.
         guard own != stored || !name.utf8.elementsEqual(stored.name.utf8) else { return .serve }
         return .propose(
             fieldNumber: InternalRaftRequest.FieldNumber.clusterMemberAttrSet,

@@ -1,7 +1,7 @@
 package import MartletPrimitives
 
-/// The identity of a request in the log: the member and the event loop that wait for its answer, and a number that is
-/// never used again.
+/// The ID of a request in the log. It names the member and the event loop that wait for the response, and has a number
+/// that is never used again.
 ///
 /// Layout: 16 bits of the member ID, 8 bits of loop index and a 40-bit counter. The counter starts at the wall clock's
 /// milliseconds times 256, so an entry replayed after a restart never has the ID of a new request.

@@ -1,19 +1,19 @@
 /// What the start knows of the key, the CA and the token of a member whose cluster has join tokens.
 package struct AuthorityFacts: Sendable, Equatable {
-    /// Whose store and log the data directory has.
+    /// The kind of store and log that the data directory contains.
     package enum Content: Sendable, CaseIterable { case nothing, martlet, etcd }
 
     /// The file in which the member keeps its peers' URLs.
     package enum Peers: Sendable, CaseIterable {
         case none, known
-        /// The member has peers, and does not know where.
+        /// The member has peers, but their URLs cannot be read.
         case unreadable
     }
 
-    /// The folder with the administrator's certificate.
+    /// The directory with the administrator's certificate.
     package enum AdministratorDirectory: Sendable, CaseIterable {
         case empty
-        /// It has the root of a cluster with join tokens.
+        /// It contains the root certificate of a cluster with join tokens.
         case own
         case foreign
     }
@@ -21,7 +21,7 @@ package struct AuthorityFacts: Sendable, Equatable {
     /// `--join`.
     package enum Token: Sendable, CaseIterable {
         case absent, given
-        /// The member has a sound root, and the token has another.
+        /// The member has a valid root certificate, and the token names another CA.
         case ofOtherAuthority
     }
 
@@ -33,10 +33,10 @@ package struct AuthorityFacts: Sendable, Equatable {
         case unanswered(String)
     }
 
-    /// The result of `AuthorityStep.renewCertificates`. A file in a case is the first that the ports cannot use.
+    /// The result of `AuthorityStep.renewCertificates`. `file` is the first file that the listeners cannot use.
     package enum Certificates: Sendable, Equatable {
         case unchecked, usable
-        /// The member has the CA's key, and has failed to make the file.
+        /// The member has the CA's key, but has failed to create the file.
         case unmade(file: String, fault: String)
         case lost(file: String)
     }
@@ -46,7 +46,7 @@ package struct AuthorityFacts: Sendable, Equatable {
     package var forces = false
     package var token = Token.absent
     package var content = Content.nothing
-    /// According to the store. Only looked up for a member that is not enrolled.
+    /// The membership according to the store. It is read only for a member that is not enrolled.
     package var stored: Membership?
     /// Why the member's key cannot be used; nil if it is sound.
     package var keyFault: String?
@@ -61,18 +61,18 @@ package struct AuthorityFacts: Sendable, Equatable {
 
     package init() {}
 
-    /// True if the member has founded or joined a cluster. A refused join leaves only the member's key.
+    /// True if the member has bootstrapped or joined a cluster. A refused join leaves only the member's key.
     package var isEnrolled: Bool { hasCertificate || hasAuthorityKey }
 }
 
 /// One step towards a key and certificates. Each is safe to repeat after a crash.
 package enum AuthorityStep: Sendable, Equatable {
-    /// Makes the member's key. A damaged one is set aside first.
+    /// Creates the member's key. A damaged key is moved aside first.
     case makeKey
     case makeAuthority
     /// Asks the token's members for admission and certificates. If it `isPatient`, it asks until one of them decides.
     case showToken(isPatient: Bool)
-    /// Makes the certificates that the member can make, and checks them all.
+    /// Creates the certificates that the member can issue itself, and checks all certificates.
     case renewCertificates
     /// The member can talk to its peers, so the steps for store and log follow.
     case proceed

@@ -1,8 +1,8 @@
 package import MartletIOInterfaces
 import MartletPrimitives
 
-/// The peer URLs of the members that a restore or a force has left behind. The member goes on looking there, because
-/// those members may still serve, or may have been restored or forced too.
+/// The peer URLs of the members that a restore or `--force-new-cluster` has left behind. This member keeps dialling
+/// them, because those members may still serve, or may have been restored or forced too.
 ///
 /// File: `former-peers` beside the log, with one URL on each line, the newest first. The operator may remove it.
 package enum FormerPeers {
@@ -15,11 +15,13 @@ package enum FormerPeers {
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
     }
 
-    /// Adds URLs durably. The folder must exist.
+    /// Adds URLs durably. The directory must exist.
     package static func add(_ new: [String], in logDirectory: String, _ fileSystem: any FileSystem) throws {
         guard !new.isEmpty else { return }
+
         var seen: Set<String> = []
         let all: [String] = (new + urls(in: logDirectory, fileSystem)).filter { seen.insert($0).inserted }
+
         let (path, part) = ("\(logDirectory)/\(fileName)", "\(logDirectory)/\(fileName).part")
         if try fileSystem.exists(part) { try fileSystem.remove(part) }
         try fileSystem.create(part, Bytes(Array(all.prefix(countMax).map { $0 + "\n" }.joined().utf8)))

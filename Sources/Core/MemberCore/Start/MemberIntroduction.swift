@@ -1,32 +1,32 @@
 package import MartletPrimitives
 import MartletStateMachine
 
-/// What a running member tells of itself when it meets another (`Meeting`).
+/// A running member's description of itself and its cluster, which it sends when it meets another (`Meeting`).
 package struct MemberIntroduction: Sendable, Equatable {
-    /// Its cluster, as far as it has applied the log. `memberID` is its own.
+    /// The member's cluster, as far as the member has applied the log. `memberID` is the member's own ID.
     package var cluster: Membership
     /// The log index up to which `cluster` includes every change; zero for release 0.7 and earlier.
     package var index = LogIndex.zero
     /// The members that its cluster has removed.
     package var removed: [MemberID] = []
-    /// `.none` if it knows no leader, or is of a release that does not name it.
+    /// The known leader. It is `.none` if the member knows none, or if its release does not send this field.
     package var leader = MemberID.none
-    /// A random number of its process.
+    /// A random number that identifies the member's process.
     package var process: UInt64 = 0
-    /// Names its cluster's ID together with the founding.
+    /// Identifies the combination of the cluster's ID and its bootstrap ID.
     package var history: UInt64 = 0
-    /// The histories from which its data were restored, and those that a restore has replaced.
+    /// The histories from which the member's data was restored, and those that a restore has replaced.
     package var ancestors: [UInt64] = []
     /// True if no command has said that the members of those histories will stop (`StartMarker.beside`).
     package var isBeside = false
-    /// True if it leads without peers, and has applied its whole log. A member knows that only of itself.
+    /// True if the member leads without peers, and has applied its whole log. This is not sent to other members.
     package var isAlone = false
-    /// See `StartFacts.origin`. A member knows that only of itself.
+    /// See `StartFacts.origin`. This is not sent to other members.
     package var origin: Origin?
 
     package init(_ cluster: Membership) { self.cluster = cluster }
 
-    /// Returns whether this member's data are a restore that was meant to end that history.
+    /// Returns whether this member's data comes from a restore that was meant to replace `history`.
     package func ends(_ history: UInt64) -> Bool { !isBeside && ancestors.contains(history) }
 
     /// Returns whether this member's data came from the other's by a restore, or by changes of the members.
@@ -37,6 +37,7 @@ package struct MemberIntroduction: Sendable, Equatable {
         guard cluster.clusterID == other.cluster.clusterID, cluster.bootstrap == other.cluster.bootstrap else {
             return ancestors.contains(other.history)
         }
+
         let (known, theirs) = (everMembers, other.everMembers)
         return known.isSuperset(of: theirs) && Set(removed).isSuperset(of: other.removed)
             && (known.count > theirs.count || removed.count > other.removed.count)

@@ -5,12 +5,12 @@ import MartletStateMachine
 import MartletWriteAheadLog
 
 /// One start of a member, in the server and in the simulator alike. It keeps the facts, asks `StartPlan` for the next
-/// step, and carries out what a step does to the log, the markers and an open store.
+/// step, and executes the part of each step that concerns the log, the markers and an open store.
 ///
-/// The caller holds the lock of the data directory. It does the rest of each step: it converts directories, opens and
-/// replaces the store's file, keeps the note, and asks the peers. Owner: the thread that starts the member.
+/// The caller holds the lock of the data directory, and does the rest of each step. It converts directories, opens and
+/// replaces the store's file, maintains the repair note, and asks the peers. Owner: the thread that starts the member.
 package final class MemberStart {
-    /// No start needs half as many steps, unless a step does not have its effect.
+    /// Stops a start that loops because a step has no effect. A normal start needs fewer than half as many steps.
     package static let stepsMax = 48
 
     package var facts = StartFacts()
@@ -41,22 +41,24 @@ package final class MemberStart {
         return steps > Self.stepsMax ? .refuse(StartRefusal(.noProgress, member: nil)) : StartPlan.next(facts)
     }
 
-    /// Carries out `StartStep.look`.
+    /// Executes `StartStep.look`: opens the store and the log, and records their condition in `facts.disk`.
     ///
     /// - Parameters:
     ///   - backend: the store's file, or the reason why it does not open.
     ///   - verifiesAll: true to read every record of the store, because an earlier run has found damage.
-    ///   - noted: nil if the note is missing or cannot be read.
+    ///   - noted: the membership in the repair note; nil if the note is missing or cannot be read.
     package func inspect(
         at backend: Result<any Backend, StartError>, verifiesAll: Bool, noted: Membership?, allowsRepair: Bool
     ) throws(StartError) {
         var disk = StartFacts.Disk()
         disk.markers = try orStop { () throws(IOError) in try markers.all() }
         disk.noted = noted
+
         let note: String = options.logDirectory + "/" + DataLayout.repairNoteName
         if noted == nil { disk.hasUnreadableNote = try orStop { () throws(IOError) in try fileSystem.exists(note) } }
         disk.allowsRepair = allowsRepair
         disk.bootstrappedAt = Origin.peerURLs(in: options.logDirectory, fileSystem)
+
         do throws(StartError) {
             if opening == nil { opening = try Opening(options, fileSystem, backend.get(), verifiesAll: verifiesAll) }
             try opened.inspect(into: &disk, name: facts.flags.name)
@@ -111,10 +113,11 @@ package final class MemberStart {
             facts.flags.force = .settled
         case .force: try force(&random)
         }
+
         facts.disk = nil
     }
 
-    /// Carries out `StartStep.serve`.
+    /// Executes `StartStep.serve`.
     package func serve(random: inout PRNG) throws(StartError) -> MemberParts {
         defer { opening = nil }
         recovery.firstMembers = facts.joined?.members ?? []
@@ -143,6 +146,7 @@ package final class MemberStart {
         } else if recovers {
             try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: true) }
         }
+
         if log != .waiting {
             try opened.createLog(for: cluster, after: .zero, &random)
             recovery.isFirstStart = true
@@ -150,7 +154,8 @@ package final class MemberStart {
         facts.joined = cluster
     }
 
-    /// The marker `forced` comes last. Until then a repeated start is the same first force.
+    /// Executes `--force-new-cluster`. The marker `forced` is written last, so that a start after a crash repeats the
+    /// force instead of treating the flag as left on.
     private func force(_ random: inout PRNG) throws(StartError) {
         recovery.membersForcedOut = try opened.forceNewCluster(&random)
         try orStop { () throws(IOError) in

@@ -1,10 +1,12 @@
 package import MartletIOInterfaces
 import MartletPrimitives
 
-/// Where a member's data began empty. Such a founding may be a mistake, made on a disk that was wiped or not mounted.
+/// The address at which a member bootstrapped a cluster in an empty directory. Such a bootstrap may be a mistake, made
+/// on a disk that was wiped or not mounted.
 ///
-/// File: `founded` beside the log, with the member's peer URLs at the founding, one on each line. Data without a readable
-/// file record no origin, and are never displaced: those of a restore, a conversion, a force or an earlier release.
+/// File: `founded` beside the log, with the member's peer URLs at the bootstrap, one on each line. A member without a
+/// readable file has no origin, and is never displaced. That applies after a restore, a conversion or
+/// `--force-new-cluster`, and to data of an earlier release.
 package struct Origin: Sendable, Equatable {
     package static let fileName = "founded"
 

@@ -1,11 +1,11 @@
 import MartletPrimitives
 package import MartletStateMachine
 
-/// What an operator can do about a member that stops. A member in a case is the one concerned, if it is known.
+/// What an operator can do about a member that stops. An associated `ClusterMember` is that member, if it is known.
 package enum Remedy: Sendable, Equatable {
-    /// The next start repairs the member, or has the facts to say more.
+    /// The next start repairs the member, or gives more specific advice.
     case restart
-    /// Gives up the member's files for the cluster's data.
+    /// Replaces the member's files by a copy of the cluster's data.
     case rebuild(ClusterMember?)
     case restore
     case restoreOrRebuild
@@ -35,12 +35,12 @@ package enum Remedy: Sendable, Equatable {
 package struct Remedies: Sendable {
     package var name = "NAME"
     package var dataDirectory: String
-    /// `--wal-dir`; empty if the log is in the folder `member`.
+    /// `--wal-dir`; empty if the log is in the directory `member`.
     package var logDirectory = ""
     package var hasOwnAuthority = false
-    /// True on a host that `martletctl setup` has made, whose commands also look after k3s and the settings.
+    /// True on a host that was configured by `martletctl setup`. The host commands also manage k3s and the settings.
     package var isSetUp = false
-    /// True for a store-only member. It has nothing that the servers lack, so a new one takes its place.
+    /// True for a store-only member. It has nothing that the servers lack, so a new member can replace it.
     package var isStoreOnly = false
     /// `--auto-repair`.
     package var repairs = true
@@ -117,6 +117,7 @@ package struct Remedies: Sendable {
         elsewhere.isStoreOnly = member?.isStoreOnly == true
         if elsewhere.isStoreOnly { elsewhere.isSetUp = member?.role == .storeOnlyHost }
         elsewhere.logDirectory = logDirectory.isEmpty ? "" : "WAL-DIR"
+
         return elsewhere.text(.rebuild(member))
     }
 

@@ -2,7 +2,7 @@ package import MartletPrimitives
 package import MartletStateMachine
 package import MartletWriteAheadLog
 
-/// A member's place in a cluster, according to one source: its store, its note, its flags or a peer.
+/// A cluster's members and this member's ID, according to one source: the store, the repair note, the flags or a peer.
 package struct Membership: Sendable, Equatable {
     package var clusterID: UInt64
     /// `.none` if the source does not know this member.
@@ -31,14 +31,14 @@ package struct Membership: Sendable, Equatable {
     /// Returns no URLs for a member that is not listed.
     func peerURLs(of id: MemberID) -> [String] { members.first { $0.id == id }?.peerURLs ?? [] }
 
-    /// Returns whether the other cluster has this one's ID, and is not known to have been founded apart from it.
+    /// Returns whether the other cluster has this one's ID, and is not known to come from a separate bootstrap.
     package func sharesHistory(with other: Membership) -> Bool {
         other.clusterID == clusterID && !isOtherBootstrap(other.bootstrap)
     }
 
-    /// Returns whether all other members have answered, and none of them has data to refill this one.
+    /// Returns whether all other members have responded, and none of them has data that this member could copy.
     ///
-    /// - Parameter successor: the ID of a cluster whose data do not count, because it is meant to replace this one.
+    /// - Parameter successor: the ID of a cluster whose data does not count, because it is meant to replace this one.
     package func isWithoutData(_ answers: [Membership], successor: UInt64?) -> Bool {
         answers.count == others.count && answers.allSatisfy { !$0.hasData || $0.clusterID == successor }
     }
@@ -68,11 +68,11 @@ package struct StartFacts: Sendable, Equatable {
 
     /// The condition of the log.
     package enum Log: Sendable, Equatable {
-        /// There is none, and no sound store shows that there was one.
+        /// There is no log, and no sound store shows that there was one.
         case missing
-        /// That of a member that has joined and waits for its first snapshot.
+        /// The log belongs to a member that has joined and waits for its first snapshot.
         case waiting
-        /// That of a founder that has never had a leader.
+        /// The log belongs to a member that has bootstrapped a cluster and has never had a leader.
         case untouched
         case sound
         /// It is damaged, cut, cannot be read, or is gone.
@@ -86,24 +86,25 @@ package struct StartFacts: Sendable, Equatable {
         package var store = Store.empty
         package var log = Log.missing
         package var markers: Set<StartMarker> = []
-        /// According to a sound store, with the changes in the log.
+        /// The membership according to a sound store, including the changes in the log.
         package var stored: Membership?
-        /// True if one of those changes may still need the votes of the members from before it.
+        /// True if a membership change in the log may still need the votes of the previous members.
         package var hasUncommittedChange = false
         /// The log index up to which `stored` includes every change.
         package var storedIndex = LogIndex.zero
-        /// According to the note beside the log.
+        /// The membership according to the repair note beside the log (`DataLayout.repairNoteName`).
         package var noted: Membership?
-        /// According to the log's header.
+        /// The cluster ID and the member ID in the log's header.
         package var logOwner: WALMetadata?
         /// False if the member has been repaired too often (`RepairRules`).
         package var allowsRepair = true
         /// True if the note exists, but cannot be read.
         package var hasUnreadableNote = false
         package var hasRemovedMembers = false
-        /// False if store and log show that no other member has started. Only looked up beside the marker `forced`.
+        /// False if store and log show that no other member has started. It is checked only if the marker `forced`
+        /// exists.
         package var mayOthersHaveStarted = true
-        /// The peer URLs at which the data began empty (`Origin`); none if they do not record that.
+        /// The peer URLs at which the member bootstrapped its cluster (`Origin`); empty if they are not recorded.
         package var bootstrappedAt: [String] = []
 
         package init() {}
@@ -111,7 +112,7 @@ package struct StartFacts: Sendable, Equatable {
 
     package enum Force: Sendable, CaseIterable {
         case absent, given
-        /// This process has carried the flag out, or has decided to ignore it.
+        /// This process has executed `--force-new-cluster`, or has decided to ignore it.
         case settled
     }
 
@@ -125,24 +126,24 @@ package struct StartFacts: Sendable, Equatable {
         package var repairs = true
         /// False if no other machine can dial the member, because its peer URL is the default.
         package var expectsCallers = false
-        /// The founding that the token of `--join` names, or 0; nil without that flag.
+        /// The bootstrap ID in the token of `--join`. It is 0 if the token has none, and nil without that flag.
         package var tokenBootstrap: UInt64?
         /// The digest of the member's key; nil unless the cluster has join tokens.
         package var key: [UInt8]?
-        /// The ID of the cluster that the flags would found; nil if they join one, or if only a discovery can tell.
+        /// The ID of the cluster that the flags would create; nil if they join one, or if only a discovery can tell.
         package var clusterID: UInt64?
 
         package init() {}
 
-        /// The ID of the cluster that the flags would found, if it is not the given one.
+        /// Returns the ID of the cluster that the flags would create, if it differs from that of `cluster`.
         package func successor(of cluster: Membership) -> UInt64? { clusterID == cluster.clusterID ? nil : clusterID }
     }
 
     /// The result of `StartQuestion.namedPeers` or `.callers`.
     package struct Responses: Sendable, Equatable {
-        /// What each peer that has answered knows.
+        /// The membership according to each peer that has responded.
         package var clusters: [Membership]
-        /// Why a named peer has not answered, or why a caller could not be asked; empty if there was no such peer.
+        /// Why a named peer has not responded, or why a caller could not be asked; empty if there was no such peer.
         package var trouble: String
 
         package init(_ clusters: [Membership] = [], trouble: String = "") {
@@ -153,9 +154,9 @@ package struct StartFacts: Sendable, Equatable {
 
     package enum Reply: Sendable, CaseIterable { case notAsked, silent, answered }
 
-    /// The answers to the cases of `StartQuestion`.
+    /// The results of the cases of `StartQuestion`.
     package struct Peers: Sendable, Equatable {
-        /// The cluster that the flags would found. It is known once the named peers were asked.
+        /// The cluster that the flags would create. It is known once the named peers were asked.
         package var proposed: Membership?
         package var named = Responses()
         package var callers: Responses?
@@ -186,12 +187,12 @@ package struct StartFacts: Sendable, Equatable {
         case outgrown
         /// An `AddressSurvey` has found another process at the member's address, or a move that its disk has missed.
         case addressInDoubt(predatesMove: Bool)
-        /// The member waits for data, and all other members are without them (`Membership.isWithoutData`).
+        /// The member waits for data, and no other member has any (`Membership.isWithoutData`).
         case nobodyHasData
     }
 
     package var layout = Layout.unsettled
-    /// Nil before the first look, and after each step that changes files.
+    /// Nil before the first inspection, and after each step that changes files.
     package var disk: Disk?
     package var flags = Flags()
     package var peers = Peers()
@@ -222,8 +223,8 @@ package struct StartFacts: Sendable, Equatable {
     /// True if this start or the run before it has found that the disk is from before a move.
     var predatesMove: Bool { peers.predatesMove || previousRun == .addressInDoubt(predatesMove: true) }
 
-    /// Set if the store may have been founded by mistake: it is a founder's that is still alone, or that has never had a
-    /// leader. Such a member gives way to a cluster that claims its address.
+    /// Set if this member may have bootstrapped its cluster by mistake: it is still alone, or has never had a leader.
+    /// Such a member gives way to a cluster that claims its address.
     package var origin: Origin? {
         guard let disk, let stored = disk.stored, !disk.bootstrappedAt.isEmpty, !disk.hasRemovedMembers,
             stored.others.isEmpty || disk.log == .untouched

@@ -11,15 +11,15 @@ package enum StartMarker: String, Sendable, CaseIterable {
     case emptied
     /// The recovery has begun because the member has run on another disk. Only the doctor reads this marker.
     case duplicate
-    /// The last start had `--force-new-cluster`, or the data were restored after it.
+    /// The last start had `--force-new-cluster`, or the data was restored after it.
     case forced
-    /// The member has founded a cluster, and has then met one that knows it from before.
+    /// The member has bootstrapped a cluster, and has then met another cluster that knows it from before.
     case displaced
     /// The member has found another member of its cluster serving a restore.
     case superseded
     /// The member was alone, and has met a cluster that has come from its data since.
     case outgrown
-    /// A restore has made these files, and has not said that the members of the old cluster will stop.
+    /// A restore has created these files, and the members of the old cluster may keep running beside this one.
     case beside
 }
 
@@ -28,7 +28,7 @@ package struct StartMarkers {
     private let directory: String
     private let fileSystem: any FileSystem
 
-    /// - Parameter directory: the log's.
+    /// - Parameter directory: the log's directory.
     package init(in directory: String, _ fileSystem: any FileSystem) {
         self.directory = directory
         self.fileSystem = fileSystem

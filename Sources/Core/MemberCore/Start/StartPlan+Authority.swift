@@ -7,23 +7,27 @@ extension StartPlan {
         func refuse(_ cause: StartRefusal.Cause) -> AuthorityStep {
             .refuse(StartRefusal(cause, member: facts.stored?.own))
         }
+
         if !facts.isEnrolled, let cause = obstacleToEnrolment(facts) { return refuse(cause) }
         if let fault = facts.keyFault {
             // Other members would admit no new key, and without the CA's key nobody would sign it.
             let isKeyBound: Bool = facts.hasCertificate && (facts.peers != .none || !facts.hasAuthorityKey)
             return isKeyBound ? refuse(.lostFile(fault)) : .makeKey
         }
+
         switch (facts.token, facts.answer) {
         case (.absent, _): if !facts.isEnrolled { return .makeAuthority }
         case (.ofOtherAuthority, _): return refuse(.tokenOfOtherAuthority)
         case (.given, .notAsked):
-            // A join needs a quorum, which may need a former voter. If the others still know its key, it recovers instead.
+            // A member with the CA's key was a voter, and the quorum for its join may need its own vote. So it does not
+            // wait for a decision. If the others still know its key, it recovers instead.
             if facts.content == .nothing { return .showToken(isPatient: !facts.hasAuthorityKey) }
             // A learner cannot make its own certificates, so at a new address it asks for them again.
             if !facts.hasAuthorityKey, !facts.isAddressCertified { return .showToken(isPatient: false) }
         case (.given, .refused(let text)): if facts.content == .nothing { return refuse(.tokenRefused(text)) }
         case (.given, .admitted), (.given, .unanswered): break
         }
+
         if facts.content == .nothing, facts.peers == .unreadable { return refuse(.unreadablePeers) }
         switch facts.certificates {
         case .unchecked: return .renewCertificates
@@ -41,9 +45,11 @@ extension StartPlan {
             if joins, isOwn { return stored.others.isEmpty ? .lostAuthority : .lostKey }
             if !joins, !stored.others.isEmpty, !facts.forces { return .lostKey }
         }
+
         if joins, facts.content != .nothing { return .joinOnData }
         if facts.content == .etcd { return .authorityOnEtcd }
         if facts.administratorDirectory == .foreign { return .foreignCertificates }
+
         return !joins && facts.content == .nothing && facts.administratorDirectory == .own ? .lostMember : nil
     }
 }

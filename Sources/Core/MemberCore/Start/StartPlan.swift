@@ -1,10 +1,12 @@
-// Decides how a member starts: facts go in, and one step comes out. The server and the simulator carry the step out
+// Decides how a member starts: facts go in, and one step comes out. The server and the simulator execute the step
 // (`MemberStart`), and ask again until the member serves or refuses.
 //
 // In a cluster with join tokens, the steps of StartPlan+Authority.swift come first. Pure; any thread.
 //
-// Invariants: a member that may have forgotten a vote or an acknowledgement recovers before it votes. An empty directory
-// founds a cluster only after every peer that can be heard has been asked. No step removes data: files are set aside.
+// Invariants:
+// - A member that may have forgotten a vote or an acknowledgement recovers before it votes.
+// - A member with an empty directory bootstraps a cluster only after it has asked every reachable peer.
+// - No step removes data. Files are moved aside.
 
 import MartletPrimitives
 import MartletStateMachine
@@ -21,6 +23,7 @@ package struct StartPlan {
         case .etcd: return .convert
         case .ours: break
         }
+
         if facts.previousRun == .snapshotReceived { return .installSnapshot }
         guard let disk = facts.disk else { return .look }
         return StartPlan(facts: facts, disk: disk).step
@@ -30,6 +33,7 @@ package struct StartPlan {
         if case .unusable(let text) = disk.store { return refuse(.unusable(text)) }
         if case .unusable(let text) = disk.log { return refuse(.unusable(text)) }
         if let step = flagLeftOn ?? ownership { return step }
+
         switch (disk.store, disk.log) {
         case (.lost(let text), _): return withoutStore(text)
         case (.sound, .lost(let text)): return withoutLog(text)
@@ -51,21 +55,25 @@ package struct StartPlan {
 
     // MARK: --force-new-cluster
 
-    /// The flag is meant for one start. Left in the settings, it would cut the cluster that has grown since, and lose the
-    /// writes that the others have acknowledged while this member was down.
+    /// Handles a `--force-new-cluster` that was left in the settings. The flag is meant for one start. A second force
+    /// would remove the members that have joined since, and lose the writes that they acknowledged while this member
+    /// was down.
     private var flagLeftOn: StartStep? {
         let isLeftOn: Bool = disk.markers.contains(.forced)
         if flags.force == .absent { return isLeftOn ? .forgetForce : nil }
         guard flags.force == .given else { return nil }
+
         guard isLeftOn else {
-            // The marker is gone with the log's folder, as the note is.
+            // If both the log and the repair note are lost, the marker may have been lost with their directory.
             guard case .lost = disk.log, disk.noted == nil, hasOthers else { return nil }
             return .ignoreForce(.doubt)
         }
+
         if disk.store == .empty { return .ignoreForce(.empty) }
         guard hasOthers || disk.hasUncommittedChange else { return .ignoreForce(.alone) }
         guard disk.store == .sound, disk.log == .sound, !knowsOfLoss else { return .ignoreForce(.doubt) }
-        // A member that was added and has never started has cost the quorum, and has no writes to lose.
+        // Another force is allowed if no other member has ever started. Adding such a member can cost the quorum, and
+        // it has no writes to lose.
         return disk.mayOthersHaveStarted ? .ignoreForce(.clusterMayRun) : nil
     }
 
@@ -74,18 +82,22 @@ package struct StartPlan {
     /// Keeps a member from running on files that are not its own, before any step changes them.
     private var ownership: StartStep? {
         guard let known else { return nil }
+
         if let bootstrap = flags.tokenBootstrap, disk.store != .empty {
             // The token would be ignored, and a copy of a sole member's disk would serve as a second cluster.
             if let name = known.own?.name, !name.isEmpty, name != flags.name { return refuse(.joinOnDisk(of: name)) }
             if known.isOtherBootstrap(bootstrap) { return refuse(.tokenOfOtherHistory) }
         }
+
         // A forced member leaves the others, so it needs neither their trust nor its address.
         guard flags.force != .given else { return nil }
         if facts.previousRun == .superseded { return .giveWay(.superseded) }
         if facts.previousRun == .outgrown { return .giveWay(.outgrown) }
+
         if disk.markers.contains(.outgrown) { return refuse(.outgrown(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.superseded) { return refuse(.superseded(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.displaced) { return refuse(.displaced(isForceLeftOn: flags.force == .settled)) }
+
         guard hasOthers, let own = known.own else { return nil }
         if let key = flags.key, disk.store == .sound, own.key != key {
             return refuse(own.key.isEmpty ? .authorityNeedsSoleMember(count: known.members.count) : .lostKey)
@@ -93,7 +105,7 @@ package struct StartPlan {
         return address(of: own)
     }
 
-    /// Keeps one voter to one process (`AddressSurvey`).
+    /// Ensures that only one process runs as this member (`AddressSurvey`).
     private func address(of own: ClusterMember) -> StartStep? {
         if peers.ownAddress == .notAsked {
             switch facts.previousRun {
@@ -121,7 +133,9 @@ package struct StartPlan {
 
     // MARK: Repairs
 
-    /// The one answer to "may this member repair itself from the others?"; nil if it may.
+    /// Returns why this member may not repair itself from the others, or nil if it may.
+    ///
+    /// - Parameter hasDonors: true if another member could supply the lost data.
     private func obstacle(hasDonors: Bool) -> StartRefusal.Obstacle? {
         if !hasDonors { return known == nil ? .unknownPeers : .alone }
         if flags.force == .given { return .forced }
@@ -131,11 +145,12 @@ package struct StartPlan {
 
     private func withoutStore(_ text: String) -> StartStep {
         if let obstacle = obstacle(hasDonors: hasOthers) { return refuse(.loss(text, obstacle)) }
+
         switch disk.log {
         case .lost(let other): return .moveAside(known, reason: "\(text); \(other)")
         case .missing: return .moveAside(known, reason: text)
         default:
-            // The log has the member's promises, so the store must come from the cluster that they were made to.
+            // The log holds the member's votes and acknowledgements, so the new store must come from the log's cluster.
             guard disk.logOwner == known?.owner else { return refuse(.loss(text, .unknownPeers)) }
             return .fetchStore(reason: text, isUsable: false)
         }
@@ -145,11 +160,13 @@ package struct StartPlan {
         // Only a voter can lead, and so bring the entries back.
         let hasDonors: Bool = known?.others.contains { !$0.isLearner } == true
         if let obstacle = obstacle(hasDonors: hasDonors) { return refuse(.loss(text, obstacle)) }
+
         guard let known, known.memberID != .none else { return refuse(.loss(text, .unknownMember)) }
         return .replaceLog(known, reason: text)
     }
 
-    /// A member that waits for its first snapshot may have voted already.
+    /// Handles a lost log beside an empty store. That needs a recovery too, because a member that waits for its first
+    /// snapshot may have voted already.
     private func emptyWithoutLog(_ text: String) -> StartStep {
         if let obstacle = obstacle(hasDonors: hasOthers || flags.joins) { return refuse(.loss(text, obstacle)) }
         return .moveAside(known, reason: text)
@@ -169,6 +186,7 @@ package struct StartPlan {
             return .fetchStore(reason: "it differs from the majority's", isUsable: true)
         default: break
         }
+
         guard flags.force == .given else { return .serve }
         return known?.own == nil ? refuse(.removedBeforeForce) : .force
     }
@@ -179,13 +197,17 @@ package struct StartPlan {
         if disk.log == .waiting {
             if flags.force == .given { return refuse(.nothingToForce) }
             if facts.joined != nil { return .serve }
-            // Flags that name another cluster are the operator's word that this one is given up.
+            // By setting flags that name another cluster, the operator has given up this one.
             if facts.previousRun == .nobodyHasData, known.flatMap(flags.successor) != nil { return .beginAnew }
         }
+
         if knowsOfLoss, hasOthers, let known { return entering(.join(known, recovers: false)) }
         guard let proposed = peers.proposed else { return .ask(.namedPeers) }
-        // Only an interrupted founding leaves such a log. Any other has lost its store, such as a restored one.
+
+        // An interrupted bootstrap leaves an untouched log that matches the flags. Any other untouched log, such as
+        // that of a restore, has lost its store.
         if disk.log == .untouched, disk.logOwner != proposed.owner || flags.joins { return refuse(.logWithoutStore) }
+
         let answers: [Membership] = peers.named.clusters + (peers.callers?.clusters ?? [])
         if let cluster = answers.first(where: \.hasServed) { return rejoining(cluster) }
         return flags.joins ? joining(proposed, answers) : bootstrap(proposed)
@@ -194,15 +216,17 @@ package struct StartPlan {
     /// The flags join a cluster, and no peer knows that this member has served.
     private func joining(_ proposed: Membership, _ answers: [Membership]) -> StartStep {
         if let cluster = answers.first(where: { $0.own != nil }) { return entering(.join(cluster, recovers: false)) }
+
         // The flags may name only members that have left.
         if flags.expectsCallers, peers.callers == nil { return .ask(.callers) }
         guard !peers.named.clusters.isEmpty else { return refuse(.nobodyResponds(peers.named.trouble)) }
         return refuse(.notAdded(peerURLs: proposed.own?.peerURLs ?? []))
     }
 
-    /// No peer knows that this member has served.
+    /// The flags create a cluster, and no peer knows that this member has served.
     private func bootstrap(_ proposed: Membership) -> StartStep {
-        // A founder of another cluster has a name. A member that was added has none until it starts.
+        // A member that was added to a running cluster must not create another. It has no name in that cluster until it
+        // starts, which distinguishes it from a founder.
         let added: Membership? =
             peers.named.clusters.first {
                 $0.hasData && $0.clusterID != proposed.clusterID && $0.own?.isStarted == false
@@ -210,23 +234,28 @@ package struct StartPlan {
             ?? peers.callers?.clusters.first { $0.hasData && $0.own != nil }
         if let added { return refuse(.added(added.memberID)) }
         if hasOthers, let known { return rejoining(known) }
-        // A sole founder serves at once, and the flags of a cluster's first member name no others.
+
+        // The flags of a cluster's first member name no peers, even after the cluster has grown. A sole founder would
+        // serve at once, so it first listens for members that dial its address.
         if proposed.others.isEmpty, flags.expectsCallers {
             guard let callers = peers.callers else { return .ask(.callers) }
             if !callers.trouble.isEmpty { return refuse(.calledByStranger(callers.trouble)) }
         }
-        // Only a member of a cluster has a note.
+
+        // A repair note, even an unreadable one, shows that this member has belonged to a cluster.
         if disk.hasUnreadableNote { return refuse(.clusterUnknown) }
         guard knowsOfLoss || disk.log == .waiting else { return entering(.found(proposed)) }
         return proposed.others.isEmpty ? refuse(.clusterUnknown) : entering(.join(proposed, recovers: false))
     }
 
-    /// The member has served in this cluster. Its vote could elect a leader that lacks writes which it has acknowledged.
+    /// Rejoins a cluster in which this member has served. The member must recover first, because its vote could elect a
+    /// leader that lacks writes which it has acknowledged.
     private func rejoining(_ cluster: Membership) -> StartStep {
         if knowsOfLoss { return entering(.join(cluster, recovers: false)) }
         guard flags.repairs else { return .refuse(StartRefusal(.wiped(cluster.memberID), member: cluster.own)) }
         return entering(.join(cluster, recovers: true))
     }
 
+    /// Returns `step` once `--force-new-cluster` is settled. An empty member has nothing to force.
     private func entering(_ step: StartStep) -> StartStep { flags.force == .given ? .ignoreForce(.empty) : step }
 }

@@ -6,7 +6,7 @@ package struct StartRefusal: Sendable, Equatable {
     /// Why a member does not repair itself.
     package enum Obstacle: Sendable, CaseIterable {
         case alone
-        /// No note names the other members of the log's cluster.
+        /// No repair note names the other members of the log's cluster.
         case unknownPeers
         /// Neither the log, nor a note, nor the name tells which of the store's members this one is.
         case unknownMember
@@ -35,7 +35,7 @@ package struct StartRefusal: Sendable, Equatable {
         case joinOnDisk(of: String)
         case tokenOfOtherHistory
         case tokenOfOtherAuthority
-        /// The text is the answer of the token's cluster, with its advice.
+        /// The text is the response of the token's cluster, with its advice.
         case tokenRefused(String)
         case joinOnData
         case lostKey

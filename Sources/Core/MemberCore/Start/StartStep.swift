@@ -25,23 +25,24 @@ package enum StartStep: Sendable, Equatable {
     case settleLayout
     /// Converts etcd's files.
     case convert
-    /// Puts the received snapshot in the place of the store.
+    /// Replaces the store by the received snapshot.
     case installSnapshot
     /// Opens the store and the log, and reads the markers.
     case look
     case ask(StartQuestion)
+    /// Bootstraps a new cluster with these members.
     case found(Membership)
     /// Begins a log that waits for a snapshot. A member that `recovers` has served before, and must not vote yet.
     case join(Membership, recovers: Bool)
     /// Replaces the store by another member's. If the old one `isUsable`, the member does not wait for ever.
     case fetchStore(reason: String, isUsable: Bool)
-    /// Sets the log aside, and begins a recovery with a new one after the store's last entry.
+    /// Moves the log aside, and begins a recovery with a new log after the store's last entry.
     case replaceLog(Membership, reason: String)
-    /// Sets the log and the store aside, and begins a recovery in this cluster; nil if the flags must name it.
+    /// Moves the log and the store aside, and begins a recovery in this cluster; nil if the flags must name it.
     case moveAside(Membership?, reason: String)
     /// Begins a recovery with the present files.
     case beginRecovery(reason: String)
-    /// Gives up waiting for a cluster whose members are all empty, so that the flags found theirs.
+    /// Stops waiting for a cluster whose members are all empty, so that the flags can create a new cluster.
     case beginAnew
     /// Records, by a marker, that this member must not serve beside another cluster.
     case giveWay(StartMarker)

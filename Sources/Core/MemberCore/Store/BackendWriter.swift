@@ -35,10 +35,12 @@ package final class BackendWriter {
             if hasCatalogWork { try backend.commit(PersistBatch()) }
             return nil
         }
+
         batch.extendsCatalog = hasRoomForCatalog
         unfinished = batch
         try backend.commit(batch)
         unfinished = nil
+
         store.persisted(batch)
         return batch.through.appliedIndex
     }

@@ -34,11 +34,12 @@ struct CommitPacing {
         self.pollMillisecondsMax = pollMillisecondsMax
     }
 
-    /// The time that the owner may sleep before it looks again, in milliseconds.
+    /// The time that the owner may sleep before it checks again, in milliseconds.
     func patienceMilliseconds(now: UInt64) -> Int {
         guard let waitingSince else { return pollMillisecondsMax }
         if restsUntil > now { return Int((restsUntil - now + 999_999) / 1_000_000) }
         if waitingBytes >= Self.commitBytes { return 0 }
+
         // Sleeps until a commit is due if the writes keep their rate.
         let waited = Int((now - min(now, waitingSince)) / 1_000_000)
         let untilFull = waited * (Self.commitBytes - waitingBytes) / max(1, waitingBytes)
@@ -57,6 +58,7 @@ struct CommitPacing {
         let since = waitingSince ?? now
         waitingSince = since
         waitingBytes = bytes
+
         if isUrgent || bytes >= Self.urgentBytes { return true }
         return now >= restsUntil && (bytes >= Self.commitBytes || now - since >= delay)
     }
@@ -68,6 +70,7 @@ struct CommitPacing {
         // The remaining bytes are counted as waiting since the start of this commit.
         waitingSince = start
         waitingBytes = bytes
+
         let share = Double(Self.urgentBytes - bytes) / Double(Self.urgentBytes - Self.relaxedBytes)
         let rest = Double(end - start) * Self.restFactor * min(1, max(0, share))
         restsUntil = end + min(UInt64(rest), Self.restMax)

@@ -52,11 +52,12 @@ package struct ScrubPacing {
         stepped(endsPass: cursor == nil, from: start, to: end)
     }
 
-    /// Notes a step of an owner that keeps its own place in the pass.
+    /// Notes a step of an owner that tracks its own position in the pass.
     package mutating func stepped(endsPass: Bool, from start: UInt64, to end: UInt64) {
         if !isInPass { passStart = start }
         isInPass = !endsPass
         if endsPass { isVerified = true }
+
         nextStep = end + (isVerified ? Self.stepPause : Self.firstPassStepPause)
         if endsPass { nextStep = max(nextStep, passStart + passPeriod) }
     }

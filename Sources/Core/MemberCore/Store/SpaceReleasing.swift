@@ -87,6 +87,7 @@ struct SpaceReleasing {
         let free = sizes.fileBytes - sizes.inUseBytes
         let hasExcess = free >= Self.excessBytesMin && free > sizes.inUseBytes
         hasExcessSince = hasExcess ? hasExcessSince ?? now : nil
+
         guard isIdle, now >= nextOwn else { return }
         if isFull {
             if free >= Self.ownBytesMin { startPass(isUrgent: true, now: now) }
@@ -129,6 +130,7 @@ struct SpaceReleasing {
             restsUntil = end + min((end - start) * (isUrgent ? 1 : Self.relaxedRestFactor), Self.restMax)
             return
         }
+
         if !isUrgent, pass.releasedBytes < Self.ownBytesMin { nextOwn = end + Self.excessPeriod }
         phase = .idle
         restsUntil = 0

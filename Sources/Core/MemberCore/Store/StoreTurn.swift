@@ -128,14 +128,17 @@ package struct StoreTurn {
         checkForSpace(numbers, view)
         capacityBytes = capacity(numbers, view)
         writer.hasRoomForCatalog = !isFull && view.freeBytes >= 8 * room.reserveBytes
+
         guard waits(numbers) else {
             pacing.nothingWaits()
             return nil
         }
+
         pacing.delay = delay(numbers, view)
         guard pacing.mustCommit(bytes: waitingBytes(numbers), isUrgent: urgentThrough != nil, now: now) else {
             return nil
         }
+
         if hasRoom(for: numbers.unpersistedBytes, view) {
             return StoreCommit(bytesMax: room.commitBytes, usesLastReserve: false)
         }
@@ -145,10 +148,12 @@ package struct StoreTurn {
     /// The time for which the waiting changes may stay in memory.
     private func delay(_ numbers: StoreNumbers, _ view: StoreView) -> UInt64 {
         guard let lazyDelay else { return commitDelay }
+
         // A full disk is noticed at a commit, and only commits let the log be cut.
         let isShort = isFull || view.isLogFull || view.freeBytes < 8 * room.reserveBytes
         // A compaction frees nothing before it is persisted, and a new member needs a snapshot that names it.
         if numbers.wantsCommit || (numbers.isSwept && hasRemovals(numbers)) { return 0 }
+
         let entries = numbers.appliedIndex.rawValue - numbers.persistedIndex.rawValue
         return isShort || hasRemovals(numbers) || entries >= Self.lazyEntriesMax ? commitDelay : lazyDelay
     }
@@ -158,8 +163,9 @@ package struct StoreTurn {
     private mutating func commitOnFullDisk(_ numbers: StoreNumbers, _ view: StoreView, now: UInt64) -> StoreCommit? {
         let isUrgent = urgentThrough != nil
         urgentThrough = nil
+
         let usesLastReserve = view.freeBytes < UInt64(2 * room.fullCommitBytes + room.removalReserveBytes)
-        // Nothing is removed for a compaction before the compaction is persisted.
+        // A compaction that is not swept yet counts too, because its removals begin only once it is persisted.
         let removes = numbers.sweptRevision < numbers.compactRevision || hasRemovals(numbers)
         guard !usesLastReserve || isUrgent || removes else {
             pacing.postponed(now: now)
@@ -177,6 +183,7 @@ package struct StoreTurn {
             setFull(true, freeBytes: 0, neededBytes: UInt64(commit.bytesMax))
         }
         if commit.usesLastReserve || !foundRoom { return pacing.postponed(now: end) }
+
         let numbers = store.numbers()
         pacing.committed(from: start, to: end, bytes: waitingBytes(numbers))
         if !waits(numbers) { pacing.nothingWaits() }
@@ -205,17 +212,20 @@ package struct StoreTurn {
     private mutating func hasRoom(for bytes: Int, _ view: StoreView) -> Bool {
         var needed = UInt64(2 * min(bytes, room.commitBytes) + room.reserveBytes)
         if isFull { needed = UInt64(2 * room.commitBytes + room.reserveBytes + room.returnBytes) }
+
         var free = view.freeBytes
         if free < needed {
             let sizes = writer.sizes
             free += UInt64(sizes.fileBytes - sizes.inUseBytes)
         }
+
         setFull(free < needed, freeBytes: free, neededBytes: needed)
         return free >= needed
     }
 
     private func capacity(_ numbers: StoreNumbers, _ view: StoreView) -> Int {
         guard view.freeBytes < UInt64(Int.max / 2) else { return .max }
+
         var roomBytes = Int(view.freeBytes) - 2 * room.commitBytes - room.reserveBytes
         // The file's free pages take a transaction to count, and decide nothing while the disk has plenty of room.
         if roomBytes < 4 * numbers.liveBytes {
@@ -242,7 +252,7 @@ package struct StoreTurn {
     /// True if `startReturningSpace` can accept new calls now.
     package var takesCallers: Bool { releasing.takesCallers }
 
-    /// Begins to return disk space for calls. They are answered when `finishedSlice` returns a result.
+    /// Begins to return disk space for clients' calls. They get their response when `finishedSlice` returns a result.
     package mutating func startReturningSpace(now: UInt64) {
         releasing.startForCallers(now: now)
         hasten()
@@ -254,6 +264,7 @@ package struct StoreTurn {
             releasing.inspect(writer.sizes, isFull: isFull || view.isLogFull, now: now)
         }
         if releasing.isIdle { return nil }
+
         let numbers = store.numbers()
         let isRemoving = !numbers.isSwept || hasRemovals(numbers) || urgentThrough != nil
         switch releasing.next(hasRemovals: isRemoving, now: now) {
@@ -280,6 +291,7 @@ package struct StoreTurn {
     ) -> SpaceReturned? {
         releasing.didSlice(pass, from: start, to: end)
         guard pass.isFinished else { return nil }
+
         checkForSpace(store.numbers(), view)
         guard let failure = pass.failure else {
             notes.append(.returnedSpace(bytes: pass.releasedBytes))
@@ -289,6 +301,7 @@ package struct StoreTurn {
             notes.append(.returningSpaceFailed(failure.words))
             return .failed(failure.words)
         }
+
         if !hasToldOfHoles { notes.append(.cannotReturnSpace(failure.words)) }
         hasToldOfHoles = true
         return .done
