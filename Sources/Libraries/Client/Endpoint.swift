@@ -21,14 +21,18 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     package init?(_ text: String) {
         description = text
         let hasScheme = ServerURL.scheme(of: text) != nil
-        guard let url = ServerURL(endpoint: Self.plain(text)) else { return nil }
+        guard let url = ServerURL(endpoint: Self.normalized(text)) else { return nil }
 
         address = url.address
-        security = !hasScheme ? .configured : url.isSecure ? .tls : .plaintext
+        if hasScheme {
+            security = url.isSecure ? .tls : .plaintext
+        } else {
+            security = .configured
+        }
     }
 
     /// Rewrites the spellings that only clients accept into a form that `ServerURL` parses.
-    private static func plain(_ text: String) -> String {
+    private static func normalized(_ text: String) -> String {
         var rest = text[...]
         if let scheme = ServerURL.scheme(of: text) {
             rest = rest.dropFirst(scheme.rawValue.count + 1)

@@ -28,25 +28,29 @@ extension EtcdClient {
         own.key = Data("\(name)/\(String(lease, radix: 16))".utf8)
 
         var older = Etcdserverpb_RangeRequest()
-        (older.key, older.rangeEnd) = (Data("\(name)/".utf8), Data("\(name)0".utf8))
-        (older.sortTarget, older.sortOrder, older.limit) = (.create, .descend, 1)
+        older.key = Data("\(name)/".utf8)
+        older.rangeEnd = Data("\(name)0".utf8)
+        older.sortTarget = .create
+        older.sortOrder = .descend
+        older.limit = 1
 
         let entry = try await retrying { try await create(own.key, value: value, lease: lease, reading: [own, older]) }
         let reads = entry.responses.suffix(2).map(\.responseRange)
         guard var first = reads.first, let created = first.kvs.first?.createRevision else { return nil }
         first.header = entry.header
 
-        if reads.last?.count == 1 { return first }
+        let isOnlyContender = reads.last?.count == 1
+        if isOnlyContender { return first }
 
         // Each contender waits only for its direct predecessor, so a deletion wakes one waiter.
         older.maxCreateRevision = created - 1
         return try await retrying {
             while true {
-                let line = try await range(older)
+                let predecessors = try await range(older)
                 let record = try await range(own)
                 guard record.kvs.first?.createRevision == created else { return nil }
-                guard let previous = line.kvs.first else { return record }
-                try await waitForDeletion(of: previous.key, after: line.header.revision)
+                guard let previous = predecessors.kvs.first else { return record }
+                try await waitForDeletion(of: previous.key, after: predecessors.header.revision)
             }
         }
     }
@@ -67,10 +71,14 @@ extension EtcdClient {
         _ key: Data, value: String, lease: Int64, reading ranges: [Etcdserverpb_RangeRequest]
     ) async throws -> Etcdserverpb_TxnResponse {
         var isMissing = Etcdserverpb_Compare()
-        (isMissing.key, isMissing.target, isMissing.createRevision) = (key, .create, 0)
+        isMissing.key = key
+        isMissing.target = .create
+        isMissing.createRevision = 0
 
         var put = Etcdserverpb_PutRequest()
-        (put.key, put.value, put.lease) = (key, Data(value.utf8), lease)
+        put.key = key
+        put.value = Data(value.utf8)
+        put.lease = lease
 
         var request = Etcdserverpb_TxnRequest()
         request.compare = [isMissing]
@@ -83,7 +91,9 @@ extension EtcdClient {
     /// retries. If the error is permanent, the reads of the retry report it.
     private func waitForDeletion(of key: Data, after revision: Int64) async throws {
         var request = Etcdserverpb_WatchCreateRequest()
-        (request.key, request.startRevision, request.filters) = (key, revision + 1, [.noput])
+        request.key = key
+        request.startRevision = revision + 1
+        request.filters = [.noput]
 
         let stream = try await watch(request, requiresLeader: true)
         defer { stream.cancel() }

@@ -34,7 +34,8 @@ extension EtcdClient {
                 try each(renewal)
 
                 guard renewal.ttl > 0 else { return }
-                (expiry, pause) = (sentAt + timeToLive, interval)
+                expiry = sentAt + timeToLive
+                pause = interval
             } catch let error as ClientError {
                 pause = .milliseconds(100)
                 if NIODeadline.now() + pause >= expiry { throw error }

@@ -84,11 +84,11 @@ extension EtcdClient {
         let stream: TypedStream<Etcdserverpb_RangeRequest, Etcdserverpb_RangeStreamResponse> =
             try await stream(.rangeStream)
 
-        let limit = Task {
+        let timeoutTask = Task {
             try await Task.pause(for: .nanoseconds(configuration.requestTimeout.nanoseconds))
             stream.cancel()
         }
-        defer { limit.cancel() }
+        defer { timeoutTask.cancel() }
 
         try await stream.send(request)
         stream.finish()

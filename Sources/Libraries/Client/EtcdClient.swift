@@ -121,9 +121,8 @@ package final class EtcdClient: Sendable {
                     RPCPath(method), message, metadata: metadata, deadline: deadline)
                 return try Self.decode(reply)
             } catch {
-                if error.code == .unavailable || leavesSilentMember && error.isDeadlineExceeded {
-                    await drop(index, connection)
-                }
+                let abandonsEndpoint = error.code == .unavailable || leavesSilentMember && error.isDeadlineExceeded
+                if abandonsEndpoint { await drop(index, connection) }
 
                 if forgetToken(ifRefusedBy: error.message) { continue }
                 guard isRead, error.code == .unavailable, NIODeadline.now() < deadline else { throw error }
@@ -137,12 +136,15 @@ package final class EtcdClient: Sendable {
         _ request: HTTPClient.Request, timeout: TimeAmount
     ) async throws(ClientError) -> HTTPClient.Response {
         let deadline = NIODeadline.now() + configuration.requestTimeout
-        var (request, index, token) = (request, 0, configuration.token)
+        var request = request
+        var index = 0
+        var token = configuration.token
 
         // gRPC is needed only to choose an endpoint or to get a token. A single endpoint may serve plain HTTP only.
         if configuration.endpoints.count > 1 || configuration.credentials != nil {
             let (connection, current) = try await connection(until: deadline)
-            (index, token) = (current, try await metadata(connection, until: deadline).first?.1)
+            index = current
+            token = try await metadata(connection, until: deadline).first?.1
         }
         if let token { request.headers.append(("Authorization", token)) }
 

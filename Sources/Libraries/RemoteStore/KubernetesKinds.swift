@@ -145,10 +145,10 @@ package enum KubernetesKinds {
         let parts = word.lowercased().split(separator: ".", omittingEmptySubsequences: false)
         guard names.contains(String(parts[0])) else { return false }
 
-        let own = group.split(separator: ".", omittingEmptySubsequences: false)
+        let groupParts = group.split(separator: ".", omittingEmptySubsequences: false)
         let rest = parts.dropFirst()
         let hasVersion = rest.count > 1 && parts[1].first == "v" && parts[1].dropFirst().first?.isNumber == true
-        return own.starts(with: rest) || hasVersion && own.starts(with: rest.dropFirst())
+        return groupParts.starts(with: rest) || hasVersion && groupParts.starts(with: rest.dropFirst())
     }
 
     /// The kind with this path below the store's prefix, or nil.

@@ -46,10 +46,10 @@ extension ObjectCollection {
         }
 
         try check(version, storeIsAt: page.revision)
-        return try respond(page, prefix: prefix, revision: revision > 0 ? revision : page.revision)
+        return try makeList(page, prefix: prefix, revision: revision > 0 ? revision : page.revision)
     }
 
-    private func respond(
+    private func makeList(
         _ page: StorageClient.Page, prefix: String, revision: Int64
     ) throws(ObjectStoreError) -> ObjectList<Object> {
         var items: [Object] = []
@@ -59,7 +59,7 @@ extension ObjectCollection {
         let remaining = Int(page.count) - page.records.count
         var token: String?
         if remaining > 0, let last = page.records.last {
-            token = ContinueToken(revision: revision, start: Self.rest(of: last.key, after: prefix) + "\0").text
+            token = ContinueToken(revision: revision, start: Self.suffix(of: last.key, after: prefix) + "\0").text
         }
 
         return ObjectList(
@@ -67,7 +67,7 @@ extension ObjectCollection {
             remainingItemCount: token == nil ? nil : remaining)
     }
 
-    private static func rest(of key: String, after prefix: String) -> String {
+    private static func suffix(of key: String, after prefix: String) -> String {
         String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
     }
 
@@ -77,7 +77,7 @@ extension ObjectCollection {
 
         var error = error
         error.inconsistentContinueToken =
-            ContinueToken(revision: nil, start: Self.rest(of: start, after: prefix)).text
+            ContinueToken(revision: nil, start: Self.suffix(of: start, after: prefix)).text
         return error
     }
 }

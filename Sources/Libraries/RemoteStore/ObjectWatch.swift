@@ -141,7 +141,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
             } catch {
                 if watch.collection.store.isClosed { throw ObjectStoreError(.cancelled, "the store is closed") }
                 guard [.unavailable, .timedOut, .exhausted].contains(error.code) else { throw error }
-                await rest()
+                await backOff()
             }
         }
 
@@ -179,17 +179,17 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                     throw ClientError(.unavailable, "the server closed the stream")
                 }
                 pause = Self.pauseMin
-                try take(response)
+                try enqueueEvents(response)
             } catch {
                 session = nil
                 if watch.collection.store.isClosed { throw ObjectStoreError(.cancelled, "the store is closed") }
-                guard Self.isPassing(error) else { throw ObjectStoreError(error) }
-                await rest()
+                guard Self.isTemporary(error) else { throw ObjectStoreError(error) }
+                await backOff()
             }
         }
 
         /// Waits before the next attempt. The caller checks for cancellation.
-        private mutating func rest() async {
+        private mutating func backOff() async {
             try? await Task.pause(for: pause)
             pause = Swift.min(pause * 2, Self.pauseMax)
         }
@@ -218,7 +218,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 bookmarkInterval: watch.bookmarkInterval)
         }
 
-        private mutating func take(_ response: Etcdserverpb_WatchResponse) throws(ClientError) {
+        private mutating func enqueueEvents(_ response: Etcdserverpb_WatchResponse) throws(ClientError) {
             if response.canceled {
                 if response.compactRevision > 0 {
                     throw ClientError(
@@ -267,7 +267,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
         }
 
         /// True if another attempt may succeed.
-        private static func isPassing(_ error: ClientError) -> Bool {
+        private static func isTemporary(_ error: ClientError) -> Bool {
             switch error.code {
             case .unavailable, .unknown, .internal, .cancelled, .deadlineExceeded, .resourceExhausted, .aborted: true
             default: false
@@ -279,11 +279,11 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
 /// A stream with one watch. It is cancelled when the last reference is released.
 private final class WatchSession: Sendable {
     private let stream: EtcdClient.WatchStream
-    private let asking: Task<Void, Never>?
+    private let progressRequests: Task<Void, Never>?
 
     init(_ stream: EtcdClient.WatchStream, bookmarkInterval: Duration?) {
         self.stream = stream
-        asking = bookmarkInterval.map { interval in
+        progressRequests = bookmarkInterval.map { interval in
             Task {
                 var request = Etcdserverpb_WatchRequest()
                 request.progressRequest = Etcdserverpb_WatchProgressRequest()
@@ -296,7 +296,7 @@ private final class WatchSession: Sendable {
     }
 
     deinit {
-        asking?.cancel()
+        progressRequests?.cancel()
         stream.cancel()
     }
 

@@ -80,9 +80,10 @@ package struct UndeleteReport {
     /// The failure to report if the user asked to undo a whole deletion, and a part of it is not back.
     private var incompleteness: String? {
         let hasReplacedClaim = plan.objects(.replaced).contains(where: \.isClaim)
-        guard scope.deletion != nil, plan.hasBlockedKeys || hasReplacedClaim || !plan.terminating.isEmpty else {
-            return nil
-        }
+        guard scope.deletion != nil else { return nil }
+
+        let isIncomplete = plan.hasBlockedKeys || hasReplacedClaim || !plan.terminating.isEmpty
+        guard isIncomplete else { return nil }
         return "a part of the deletion is not back. The plan says why, and what to do"
     }
 
@@ -118,7 +119,15 @@ package struct UndeleteReport {
     private func text(of reason: Omission) -> String {
         func remedy(_ key: Bytes) -> String {
             guard let location = registry.location(of: key) else { return "" }
-            let kind = location.isNamespace ? "--namespace" : location.isDefinition ? "crd" : "pvc"
+
+            let kind: String
+            if location.isNamespace {
+                kind = "--namespace"
+            } else if location.isDefinition {
+                kind = "crd"
+            } else {
+                kind = "pvc"
+            }
             return
                 "martletctl undelete \(kind) \(location.name)"
                 + "\(location.namespace.map { " -n " + $0 } ?? "")\(source.flags)"

@@ -175,7 +175,8 @@ package struct Undeletion {
         let isCompared =
             live[record.key] != record.createRevision
             && (object.isOpaque || object.relations?.ownerUIDs.isEmpty == false)
-        if object.transience != nil || object.isInTarget && !isCompared { object.value = nil }
+        let isValueUnused = object.transience != nil || object.isInTarget && !isCompared
+        if isValueUnused { object.value = nil }
         return object
     }
 

@@ -41,7 +41,8 @@ extension ApplyPlan {
                 if let move = Self.move(live, change) { steps.append(move) }
             }
 
-            if step.live?.object.flatMap(KindDefinition.init)?.versions != definition.versions {
+            let versionsChanged = step.live?.object.flatMap(KindDefinition.init)?.versions != definition.versions
+            if versionsChanged {
                 do throws(ObjectStoreError) {
                     try await checkVersions(definition, manifest, skipping: Set((steps + deletions).map(\.change.key)))
                 } catch {

@@ -20,12 +20,16 @@ extension ApplyPlan {
             return YAMLWriter.text(of: hides ? SecretMask.masked(fields, against: other?.fields, note: note) : fields)
         }
 
-        let (before, after) = (
-            text(stored, against: result, note: "before"), text(result, against: stored, note: "after")
-        )
+        let before = text(stored, against: result, note: "before")
+        let after = text(result, against: stored, note: "after")
 
         let source = step.index.map { manifests[$0].file } ?? (change.action == .pruned ? "/dev/null" : "stored")
-        let remark = change.action == .moved ? " (moved to \(change.key))" : change.action == .pruned ? " (pruned)" : ""
+        let remark =
+            switch change.action {
+            case .moved: " (moved to \(change.key))"
+            case .pruned: " (pruned)"
+            case .created, .configured, .unchanged: ""
+            }
         let headings = ["--- stored \(change.previousKey ?? change.key)", "+++ \(source) \(change.title)\(remark)"]
         return headings.map { ControlCharacters.escaped($0, keepsLayout: false) + "\n" }.joined()
             + LineDiff.unified(from: before, to: after)

@@ -11,7 +11,10 @@ extension ApplyPlan {
             guard parts.count > 2 else { return }
 
             paths.insert("\(parts[0])/\(parts[1])")
-            if parts.count > 3 || !parts[0].contains(".") { namespaces.insert(parts[parts.count - 2]) }
+
+            // A key of the form `GROUP/PLURAL/NAME` belongs to a cluster-scoped object.
+            let hasNamespace = parts.count > 3 || !parts[0].contains(".")
+            if hasNamespace { namespaces.insert(parts[parts.count - 2]) }
         }
 
         /// True if the step deletes a Namespace or a definition that has objects.

@@ -41,7 +41,8 @@ extension ApplyPlan {
         let bytes = try request.serializedData().count
 
         // The comparisons alone change nothing, and they are the longest list of the transaction.
-        (request.success, request.failure) = ([], [])
+        request.success = []
+        request.failure = []
         do throws(ClientError) { _ = try await store.storage.client.txn(request) } catch {
             if error.message.contains("too many operations") { return error.message }
             if error.code == .unavailable || error.code == .deadlineExceeded { throw ObjectStoreError(error) }

@@ -100,7 +100,7 @@ extension ApplyPlan {
                 throw ObjectStoreError(error, key: step.change.key)
             }
 
-            let next = try await renewed(step)
+            let next = try await replan(step)
             guard refusals.isEmpty else { throw ManifestError(.refused, refusals) }
             guard let next else { return nil }
             step = next
@@ -110,7 +110,7 @@ extension ApplyPlan {
     }
 
     /// Plans one object again after another client has changed it.
-    private mutating func renewed(_ old: Step) async throws(ObjectStoreError) -> Step? {
+    private mutating func replan(_ old: Step) async throws(ObjectStoreError) -> Step? {
         let change = old.change
         var live = try await store.storage.get(change.key).record
 

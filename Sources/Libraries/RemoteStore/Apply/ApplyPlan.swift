@@ -62,7 +62,7 @@ struct ApplyPlan: Sendable {
     /// Adds a step for each object of the input, or a refusal if the object cannot be applied.
     private mutating func addManifests() async throws(ObjectStoreError) {
         var batches: [String: Batch] = [:]
-        var seen: [[UInt8]: Int] = [:]
+        var indexByKey: [[UInt8]: Int] = [:]
         var misplaced = MisplacedObjects(in: store)
         var moving: Set<String> = []
         // The kind of the objects at each path that no definition describes.
@@ -80,13 +80,13 @@ struct ApplyPlan: Sendable {
 
             guard let batch = batches[type], let (object, key) = check(manifest, batch) else { continue }
             let resource = batch.kind.resource
-            if let first = seen[Array(key.utf8)] {
-                if placed(manifests[first].object, in: resource) == object { continue }
+            if let first = indexByKey[Array(key.utf8)] {
+                if withResolvedNamespace(manifests[first].object, in: resource) == object { continue }
                 let other = manifests[first].problem("", "the same object")
                 refusals.append(manifest.problem("metadata.name", "duplicate of \(other), with other content"))
                 continue
             }
-            seen[Array(key.utf8)] = index
+            indexByKey[Array(key.utf8)] = index
 
             var live = try await store.storage.get(key).record
             // An object that was stored before its definition may have another key, from which it must move.
@@ -115,6 +115,11 @@ struct ApplyPlan: Sendable {
             if let step = step(index, resource, key, live) { steps.append(step) }
         }
 
+        addWarnings(for: batches)
+    }
+
+    /// Adds one warning for each batch with a remark, instead of one for each of its objects.
+    private mutating func addWarnings(for batches: [String: Batch]) {
         for batch in batches.values.sorted(by: { $0.firstIndex < $1.firstIndex }) {
             guard let remark = batch.remark, !remark.isRefusal else { continue }
             let count = batch.count > 1 ? " (\(batch.count) objects)" : ""
@@ -133,7 +138,7 @@ struct ApplyPlan: Sendable {
         }
 
         let resource = batch.kind.resource
-        let object = placed(manifest.object, in: resource)
+        let object = withResolvedNamespace(manifest.object, in: resource)
         if let own = object.namespace, let wanted = options.namespace, own != wanted {
             let message = "\"\(own)\" is not the \"\(wanted)\" of \(options.names.namespace)"
             refusals.append(manifest.problem("metadata.namespace", message))
@@ -153,7 +158,7 @@ struct ApplyPlan: Sendable {
         }
     }
 
-    private func placed(_ object: Unstructured, in resource: Resource) -> Unstructured {
+    private func withResolvedNamespace(_ object: Unstructured, in resource: Resource) -> Unstructured {
         var object = object
         // Tools such as Helm give every object a namespace, and kubectl drops it.
         object.namespace = resource.isNamespaced ? object.namespace ?? options.namespace ?? "default" : nil
@@ -163,7 +168,7 @@ struct ApplyPlan: Sendable {
     /// The change for one manifest; nil after a refusal. `live` has another key if the object moves.
     mutating func step(_ index: Int, _ resource: Resource, _ key: String, _ live: StorageClient.Record?) -> Step? {
         let manifest = manifests[index]
-        var wanted = placed(manifest.object, in: resource)
+        var wanted = withResolvedNamespace(manifest.object, in: resource)
         Self.removeServerFields(&wanted)
 
         var stored: Unstructured?
@@ -172,7 +177,8 @@ struct ApplyPlan: Sendable {
             guard var object = storedObject(live, for: manifest) else { return nil }
             if !live.key.hasSameBytes(as: key) { LastApplied.move(&object, to: wanted.namespace) }
             guard let merged = merge(manifest, wanted, into: object, resource) else { return nil }
-            (stored, result) = (object, merged)
+            stored = object
+            result = merged
             result.prepareForUpdate(from: object)
         } else {
             // An exported object gets a new uid and version.
@@ -188,8 +194,17 @@ struct ApplyPlan: Sendable {
         }
 
         let previousKey = live.flatMap { $0.key.hasSameBytes(as: key) ? nil : $0.key }
-        let action: ObjectChange.Action =
-            live == nil ? .created : previousKey != nil ? .moved : result == stored ? .unchanged : .configured
+        let action: ObjectChange.Action
+        if live == nil {
+            action = .created
+        } else if previousKey != nil {
+            action = .moved
+        } else if result == stored {
+            action = .unchanged
+        } else {
+            action = .configured
+        }
+
         let change = ObjectChange(
             action: action, kind: wanted.kind, resource: resource, namespace: wanted.namespace, name: wanted.name,
             key: key, previousKey: previousKey)
@@ -209,9 +224,8 @@ struct ApplyPlan: Sendable {
         func type(_ object: Unstructured) -> String {
             "\(Resource.group(ofAPIVersion: object.apiVersion))/\(object.kind.lowercased())"
         }
-        if type(stored) != type(manifest.object), !stored.kind.isEmpty, !stored.apiVersion.isEmpty,
-            resolver.kind(of: manifest.object).source != .builtIn
-        {
+        let isOtherKind = type(stored) != type(manifest.object) && !stored.kind.isEmpty && !stored.apiVersion.isEmpty
+        if isOtherKind, resolver.kind(of: manifest.object).source != .builtIn {
             let message = "\(live.key) holds an object of another kind, \(stored.kind) of \(stored.apiVersion)"
             refusals.append(manifest.problem("kind", message))
             return nil

@@ -29,11 +29,15 @@ package enum LastApplied {
         let room = annotationBytesMax - reserveBytes - used
 
         let copy = manifest.bytes + [0x0a]
-        var (key, bytes) = (annotation, copy)
+        var key = annotation
+        var bytes = copy
         if key.utf8.count + bytes.count > room {
             // If room is short, the outline may use half of the reserve, which does less harm than losing field names.
             let outline = ManifestOutline.bytes(of: manifest, bytesMax: max(room, reserveBytes / 2))
-            if outline.count < copy.count { (key, bytes) = (outlineAnnotation, outline) }
+            if outline.count < copy.count {
+                key = outlineAnnotation
+                bytes = outline
+            }
         }
 
         object.annotations[key] = String(decoding: bytes, as: UTF8.self)

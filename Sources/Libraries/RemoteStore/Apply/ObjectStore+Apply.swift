@@ -15,7 +15,8 @@ extension ObjectStore {
             throw ManifestError.refused(options.names.refusal(of: "apply"))
         }
 
-        var (changes, warnings) = ([ObjectChange](), [String]())
+        var changes: [ObjectChange] = []
+        var warnings: [String] = []
         var reported: Set<String> = []
         func report(_ event: ApplyEvent) {
             switch event {
@@ -59,7 +60,8 @@ extension ObjectStore {
         let plan = try await ApplyPlan(manifests, store: self, options: options, isPreview: true)
         guard plan.refusals.isEmpty else { throw manifests.error(.refused, plan.refusals) }
 
-        var (changes, text) = ([ObjectChange](), "")
+        var changes: [ObjectChange] = []
+        var text = ""
         for step in plan.steps {
             guard let difference = plan.difference(step) else { continue }
             changes.append(step.change)

@@ -17,7 +17,7 @@ struct ThreeWayMerge: Sendable {
     /// True to merge lists by the names of their elements.
     private let mergesLists: Bool
     /// True if the last manifest is unknown. Every difference then counts as a change by another client.
-    private let isFirst: Bool
+    private let isFirstApply: Bool
     private let hidesValues: Bool
 
     /// - Parameters:
@@ -29,7 +29,7 @@ struct ThreeWayMerge: Sendable {
     init(last: JSONValue?, wanted: JSONValue, live: JSONValue, mergesLists: Bool, hidesValues: Bool = false) {
         self.hidesValues = hidesValues
         self.mergesLists = mergesLists
-        isFirst = last == nil
+        isFirstApply = last == nil
         result = live
 
         // Nulls are never stored, so they are dropped from the last manifest. The new manifest keeps its nulls, which
@@ -49,8 +49,8 @@ struct ThreeWayMerge: Sendable {
         }
 
         let wanted = wanted.withoutNulls
-        if let live, live.withoutNulls != wanted, isFirst || last != live.withoutNulls {
-            note(path, last, live, "the manifest wants", wanted)
+        if let live, live.withoutNulls != wanted, isFirstApply || last != live.withoutNulls {
+            addConflict(path, last, live, "the manifest wants", wanted)
         }
         return wanted
     }
@@ -62,12 +62,12 @@ struct ThreeWayMerge: Sendable {
         for (key, value) in wanted.sorted(by: { $0.key < $1.key }) {
             let field = FieldPath.member(path, key)
             if value == .null {
-                if let current = live[key] { noteUnknown(field, last?[key], current) }
+                if let current = live[key] { checkRemoval(field, last?[key], current) }
                 result[key] = nil
             } else if let current = live[key] {
                 result[key] = merge(last: last?[key], wanted: value, live: current, path: field)
             } else {
-                if let last = last?[key] { noteRemoved(field, last, value) }
+                if let last = last?[key] { addMissingFieldConflict(field, last, value) }
                 result[key] = value.withoutNulls
             }
         }
@@ -90,7 +90,7 @@ struct ThreeWayMerge: Sendable {
             return current.isEmpty ? nil : .object(current)
         }
 
-        noteUnknown(path, last, live)
+        checkRemoval(path, last, live)
         return nil
     }
 
@@ -100,7 +100,9 @@ struct ThreeWayMerge: Sendable {
         func byName(_ list: [JSONValue]) -> [JSONValue: JSONValue] {
             Dictionary(list.compactMap { item in item[key].map { ($0, item) } }) { first, _ in first }
         }
-        let (lastItems, wantedItems, liveItems) = (byName(last), byName(wanted), byName(live))
+        let lastItems = byName(last)
+        let wantedItems = byName(wanted)
+        let liveItems = byName(live)
 
         var result: [JSONValue] = []
         for item in wanted {
@@ -109,7 +111,7 @@ struct ThreeWayMerge: Sendable {
             if let current = liveItems[name] {
                 result.append(merge(last: lastItems[name], wanted: item, live: current, path: field))
             } else {
-                if let applied = lastItems[name] { noteRemoved(field, applied, item) }
+                if let applied = lastItems[name] { addMissingFieldConflict(field, applied, item) }
                 result.append(item.withoutNulls)
             }
         }
@@ -128,21 +130,21 @@ struct ThreeWayMerge: Sendable {
         return result
     }
 
-    private mutating func note(
+    private mutating func addConflict(
         _ field: String, _ last: JSONValue?, _ live: JSONValue, _ reason: String, _ wanted: JSONValue?
     ) {
-        let before = isFirst ? "not applied before" : "applied \(last.map { shown($0, field) } ?? "nothing")"
+        let before = isFirstApply ? "not applied before" : "applied \(last.map { shown($0, field) } ?? "nothing")"
         let now = wanted.map { "\(reason) \(shown($0, field))" } ?? reason
         conflicts.append(Conflict(field: field, message: "\(before), stored is \(shown(live, field)), \(now)"))
     }
 
     /// Reports a conflict if a field to be removed has changed since it was applied.
-    private mutating func noteUnknown(_ field: String, _ last: JSONValue?, _ live: JSONValue) {
-        if live != .null, last != live.withoutNulls { note(field, last, live, "the manifest removes it", nil) }
+    private mutating func checkRemoval(_ field: String, _ last: JSONValue?, _ live: JSONValue) {
+        if live != .null, last != live.withoutNulls { addConflict(field, last, live, "the manifest removes it", nil) }
     }
 
     /// Reports a conflict for a field that another client has removed, and that the manifest still sets.
-    private mutating func noteRemoved(_ field: String, _ last: JSONValue, _ wanted: JSONValue) {
+    private mutating func addMissingFieldConflict(_ field: String, _ last: JSONValue, _ wanted: JSONValue) {
         let message = "applied \(shown(last, field)), removed since, the manifest wants \(shown(wanted, field))"
         conflicts.append(Conflict(field: field, message: message))
     }

@@ -68,7 +68,8 @@ package struct KindResolver: Sendable {
 
     /// The kind of an object.
     package func kind(of object: Unstructured) -> ObjectKind {
-        let (group, name) = (Resource.group(ofAPIVersion: object.apiVersion), object.kind)
+        let group = Resource.group(ofAPIVersion: object.apiVersion)
+        let name = object.kind
         if let known = KubernetesKinds.kind(group: group, kind: name) {
             return ObjectKind(name: name, resource: known.resource, source: .builtIn)
         }

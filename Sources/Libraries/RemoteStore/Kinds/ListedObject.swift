@@ -44,9 +44,10 @@ extension ObjectStore {
 
         for location in try await misplacedObjects(of: kind) {
             let isListed = namespace == nil && location.resource.path == kind.resource.path
-            guard !isListed, namespace == nil || location.namespace == nil || location.namespace == namespace,
-                let listed = try await listed(location), isIncluded(listed.object)
-            else { continue }
+            let matchesNamespace = namespace == nil || location.namespace == nil || location.namespace == namespace
+            guard !isListed, matchesNamespace else { continue }
+
+            guard let listed = try await listed(location), isIncluded(listed.object) else { continue }
             found.append(listed)
         }
 
@@ -59,17 +60,19 @@ extension ObjectStore {
     package func listing(
         of kind: ObjectKind, names: [String], namespace: String?
     ) async throws(ObjectStoreError) -> [ListedObject] {
-        let own = kind.resource.isNamespaced ? namespace ?? "default" : nil
+        let expectedNamespace = kind.resource.isNamespaced ? namespace ?? "default" : nil
         var misplaced = MisplacedObjects(in: self)
         var found: [ListedObject] = []
 
         for name in names {
             do throws(ObjectStoreError) {
-                let object = try await objects(kind.resource, codec: OpaqueCodec()).get(name, namespace: own)
+                let object = try await objects(kind.resource, codec: OpaqueCodec()).get(
+                    name, namespace: expectedNamespace)
                 found.append(ListedObject(object: object, resource: kind.resource, wrongKey: nil))
             } catch {
                 guard error.code == .notFound,
-                    let location = try await misplaced.only(kind, name: name, namespace: own ?? namespace),
+                    let location = try await misplaced.only(
+                        kind, name: name, namespace: expectedNamespace ?? namespace),
                     let listed = try await listed(location)
                 else { throw error }
                 found.append(listed)

@@ -58,7 +58,8 @@ extension ObjectStore {
             guard let record = page.records.first else { break }
 
             let parts = ObjectPlacement.parts(of: record.key, root: root)
-            var path = parts.prefix(parts.count > 2 && parts[0].contains(".") ? 2 : 1).joined(separator: "/")
+            let beginsWithGroup = parts.count > 2 && parts[0].contains(".")
+            var path = parts.prefix(beginsWithGroup ? 2 : 1).joined(separator: "/")
             if let header = ObjectHeader(record.value),
                 let resource = ObjectPlacement(key: record.key, header: header, root: root)?.resource
             {

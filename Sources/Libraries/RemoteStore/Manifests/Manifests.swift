@@ -170,10 +170,10 @@ public struct Manifests: Sendable {
             let file = path.hasSuffix("/") ? path + name : "\(path)/\(name)"
             noteKustomization(file)
 
-            let ending = URL(fileURLWithPath: name).pathExtension
-            if Self.extensions.contains(ending) {
+            let fileExtension = URL(fileURLWithPath: name).pathExtension
+            if Self.extensions.contains(fileExtension) {
                 files.append(file)
-            } else if Self.extensions.contains(ending.lowercased()) {
+            } else if Self.extensions.contains(fileExtension.lowercased()) {
                 warnings.append("\(file): is not read, because its extension is not in lower case")
             } else if !name.hasPrefix("."), (try? FileManager.default.destinationOfSymbolicLink(atPath: file)) != nil,
                 FileManager.default.fileExists(atPath: file, isDirectory: &isDirectory), isDirectory
@@ -191,7 +191,8 @@ public struct Manifests: Sendable {
         guard let file = fopen(path, "r") else { throw .unreadable("\(path): cannot be read") }
         defer { fclose(file) }
 
-        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: 65536))
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 65536)
         while bytes.count <= fileBytesMax, case let count = Int(fread(&chunk, 1, 65536, file)), count > 0 {
             bytes += chunk[..<count]
         }
@@ -211,7 +212,8 @@ struct ManifestObject: Sendable {
 
     /// Describes an invalid field and its position in one line.
     func problem(_ field: String, _ message: String) -> String {
-        let full = path.isEmpty ? field : field.isEmpty ? path : "\(path).\(field)"
+        let separator = path.isEmpty || field.isEmpty ? "" : "."
+        let full = path + separator + field
         return "\(file):\(document.position(of: full).line): \(full.isEmpty ? "" : full + ": ")\(message)"
     }
 }

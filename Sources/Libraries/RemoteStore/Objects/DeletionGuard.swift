@@ -11,8 +11,9 @@ package struct DeletionGuard: Sendable {
     package func objection(to bytes: [UInt8], in resource: Resource, names: OptionNames) -> String? {
         let isProtobuf = ObjectHeader(bytes)?.encoding == .protobuf
 
-        // Whoever allows protobuf already goes past the API server.
-        if isProtected, !(isProtobuf && allowsProtobuf), Decodability.fault(of: bytes, in: resource) == nil {
+        // A caller who allows the deletion of protobuf objects has already chosen to bypass the API server for them.
+        let bypassesAPIServer = isProtobuf && allowsProtobuf
+        if isProtected, !bypassesAPIServer, Decodability.fault(of: bytes, in: resource) == nil {
             return ": " + names.refusal(of: "delete")
         }
 

@@ -15,7 +15,8 @@ package struct Encryption: Sendable, CustomStringConvertible {
         let parts = bytes.prefix(Self.prefixBytesMax).dropFirst(Self.magic.count)
             .split(separator: UInt8(ascii: ":"), maxSplits: 3, omittingEmptySubsequences: false)
         let names = parts.count == 4 ? parts.prefix(3).map { String(decoding: $0, as: UTF8.self) } : ["?", "?", "?"]
-        (provider, keyName) = (names[0], names[2])
+        provider = names[0]
+        keyName = names[2]
     }
 
     package var description: String { "encrypted (provider \(provider), key \(keyName))" }

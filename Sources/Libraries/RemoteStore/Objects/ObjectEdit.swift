@@ -62,23 +62,23 @@ package enum ObjectEdit {
     ///
     /// Kubernetes' built-in kinds have no numbers of fixed width on these paths, so every number is written as a varint.
     private static func replacing(_ path: [Int], in message: ArraySlice<UInt8>, with contents: [[UInt8]]) -> [UInt8]? {
-        var own = contents
+        var replacements = contents
         if path.count > 1 {
             let inner = ProtobufMessage(bytes: message)[path[0]].bytes
             guard let changed = replacing(Array(path.dropFirst()), in: inner, with: contents) else { return nil }
-            own = [changed]
+            replacements = [changed]
         }
 
         var before: [UInt8] = []
         var after: [UInt8] = []
-        let isWhole = ProtobufFields.forEach(in: message) { number, field in
+        let isWellFormed = ProtobufFields.forEach(in: message) { number, field in
             if number < path[0] { before += encoded(number, field) }
             if number > path[0] { after += encoded(number, field) }
             return true
         }
-        guard isWhole else { return nil }
+        guard isWellFormed else { return nil }
 
-        for content in own { before += encoded(path[0], .bytes(content[...])) }
+        for content in replacements { before += encoded(path[0], .bytes(content[...])) }
         return before + after
     }
 

@@ -53,7 +53,7 @@ public struct ObjectHeader: Sendable, Hashable {
 
     private mutating func readEnvelope(_ bytes: ArraySlice<UInt8>) -> Bool {
         var raw: ArraySlice<UInt8> = []
-        let isWhole = ProtobufFields.forEach(in: bytes) { number, field in
+        let isWellFormed = ProtobufFields.forEach(in: bytes) { number, field in
             guard case .bytes(let content) = field else { return true }
             if number == 2 { raw = content }
             guard number == 1 else { return true }
@@ -63,7 +63,7 @@ public struct ObjectHeader: Sendable, Hashable {
                 return true
             }
         }
-        guard isWhole else { return false }
+        guard isWellFormed else { return false }
 
         return ProtobufFields.forEach(in: raw) { number, field in
             // Messages without metadata in field 1, such as Status, have no header fields.

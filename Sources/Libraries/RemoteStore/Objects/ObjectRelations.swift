@@ -90,7 +90,8 @@ package struct ObjectRelations: Sendable, Equatable {
             finalizers = (metadata?["finalizers"]?.array ?? []).map { $0.string ?? "" }
         }
 
-        noteMarks(label: { metadata?["labels"]?[$0]?.string }, annotation: { metadata?["annotations"]?[$0]?.string })
+        readLabelsAndAnnotations(
+            label: { metadata?["labels"]?[$0]?.string }, annotation: { metadata?["annotations"]?[$0]?.string })
         if object["type"]?.string != "kubernetes.io/service-account-token" { account = nil }
 
         guard let spec = object["spec"] else { return }
@@ -145,7 +146,7 @@ package struct ObjectRelations: Sendable, Equatable {
 
         let labels = metadata.all(11)
         let annotations = metadata.all(12)
-        noteMarks(label: { Self.entry($0, in: labels) }, annotation: { Self.entry($0, in: annotations) })
+        readLabelsAndAnnotations(label: { Self.entry($0, in: labels) }, annotation: { Self.entry($0, in: annotations) })
         if account != nil, envelope[2].text(3) != "kubernetes.io/service-account-token" { account = nil }
 
         let spec = envelope[2][2]
@@ -184,7 +185,7 @@ package struct ObjectRelations: Sendable, Equatable {
         deletionSeconds = Int(seconds)
     }
 
-    private mutating func noteMarks(label: (String) -> String?, annotation: (String) -> String?) {
+    private mutating func readLabelsAndAnnotations(label: (String) -> String?, annotation: (String) -> String?) {
         account = annotation("kubernetes.io/service-account.name")
         isDisposable = label("kube-aggregator.kubernetes.io/automanaged") != nil
 

@@ -106,10 +106,10 @@ public struct Unstructured: Sendable, Hashable {
         creationTimestamp = stored.creationTimestamp ?? creationTimestamp
 
         guard let before = stored.generation else { return }
-        generation = Self.wanted(self) == Self.wanted(stored) ? before : before + 1
+        generation = Self.desiredState(self) == Self.desiredState(stored) ? before : before + 1
     }
 
-    private static func wanted(_ object: Unstructured) -> JSONValue {
+    private static func desiredState(_ object: Unstructured) -> JSONValue {
         .object((object.fields.object ?? [:]).filter { $0.key != "metadata" && $0.key != "status" })
     }
 

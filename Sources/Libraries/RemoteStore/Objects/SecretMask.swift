@@ -4,7 +4,7 @@ import MartletPrimitives
 ///
 /// It hides all fields but those known to be harmless, so that a misspelt `stringData` does not leak.
 package enum SecretMask {
-    private static let openFields: Set<String> = ["apiVersion", "kind", "type", "immutable"]
+    private static let harmlessFields: Set<String> = ["apiVersion", "kind", "type", "immutable"]
     /// The fields of Kubernetes' `ObjectMeta` with a single value, and those with a list or a mapping.
     private static let metadataScalars: Set<String> = [
         "name", "generateName", "namespace", "selfLink", "uid", "resourceVersion", "generation", "creationTimestamp",
@@ -44,7 +44,8 @@ package enum SecretMask {
     ///   - note: marks the values that `other` has differently, because their sizes may be equal.
     package static func masked(_ secret: JSONValue, against other: JSONValue? = nil, note: String = "") -> JSONValue {
         func mask(_ value: JSONValue, _ other: JSONValue?, path: [String]) -> JSONValue {
-            if path.count < (path.first == "metadata" ? 3 : 2), var members = value.object {
+            let maskedDepth = path.first == "metadata" ? 3 : 2
+            if path.count < maskedDepth, var members = value.object {
                 for (key, inner) in members { members[key] = mask(inner, other?[key], path: path + [key]) }
                 return .object(members)
             }
@@ -73,9 +74,9 @@ package enum SecretMask {
 
     /// True for a field that Kubernetes defines, and that is not secret. Unknown fields are hidden, because a wrong
     /// indentation can put secret values into them.
-    private static func isOpen(_ value: JSONValue, at steps: [String]) -> Bool {
+    private static func isHarmless(_ value: JSONValue, at steps: [String]) -> Bool {
         let isScalar = value.object == nil && value.array == nil
-        if steps.count == 1 { return isScalar && openFields.contains(steps[0]) }
+        if steps.count == 1 { return isScalar && harmlessFields.contains(steps[0]) }
 
         guard steps.first == "metadata" else { return false }
         if metadataCollections.contains(steps[1]) { return true }
@@ -90,7 +91,7 @@ package enum SecretMask {
     /// The size to show instead of a value; nil if the value itself may be shown.
     private static func size(of value: JSONValue, at steps: [String]) -> String? {
         // Other tools keep copies of the whole Secret in its annotations.
-        if isOpen(value, at: steps), !hasCopy(value) { return nil }
+        if isHarmless(value, at: steps), !hasCopy(value) { return nil }
 
         var count = value.string?.utf8.count ?? value.bytes.count
         if steps.first == "data", let text = value.string, let bytes = Base64.standard.decode(text.utf8) {

@@ -35,11 +35,11 @@ package enum StoredForm: Hashable, Sendable, CustomStringConvertible {
     /// The envelope's fields 3 and 4 name the encoding and the type of its content, if that is not plain protobuf.
     private static func foreignContent(ofEnvelope bytes: ArraySlice<UInt8>) -> String? {
         var name: String?
-        let isWhole = ProtobufFields.forEach(in: bytes) { number, field in
+        let isWellFormed = ProtobufFields.forEach(in: bytes) { number, field in
             if number == 3 || number == 4, let text = field.text, !text.isEmpty, text != protobufType { name = text }
             return true
         }
-        return isWhole ? name : nil
+        return isWellFormed ? name : nil
     }
 
     /// True for UTF-8 text that could be YAML. The prefix `k8s:` marks one of the API server's own formats instead.

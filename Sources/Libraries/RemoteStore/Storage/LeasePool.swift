@@ -33,12 +33,12 @@ actor LeasePool {
 
         // The lease is extended by the time in which objects may join it, so the last object gets its full time to
         // live.
-        let join = min(Self.joinSecondsMax, ttl / 20)
-        let asked = ContinuousClock.now
-        let id = try await storage.grantLease(seconds: ttl + join)
+        let joinSeconds = min(Self.joinSecondsMax, ttl / 20)
+        let requestedAt = ContinuousClock.now
+        let id = try await storage.grantLease(seconds: ttl + joinSeconds)
 
         if leases.count >= Self.leasesMax { leases = [:] }
-        leases[ttl] = Lease(id: id, joinDeadline: asked + .seconds(join), objects: 1)
+        leases[ttl] = Lease(id: id, joinDeadline: requestedAt + .seconds(joinSeconds), objects: 1)
         return id
     }
 

@@ -14,7 +14,9 @@ enum LineDiff {
         var text = ""
         var index = 0
         // The numbers of old and new lines before the edit at `counted`.
-        var (counted, oldLines, newLines) = (0, 0, 0)
+        var counted = 0
+        var oldLines = 0
+        var newLines = 0
         while index < edits.count {
             guard edits[index].kind != .keep else {
                 index += 1
@@ -23,13 +25,13 @@ enum LineDiff {
 
             let start = max(0, index - contextLines)
             var end = index
-            var quiet = 0
+            var unchangedLines = 0
             // Changes are in one hunk if their contexts touch.
-            while end < edits.count, quiet <= 2 * contextLines {
-                quiet = edits[end].kind == .keep ? quiet + 1 : 0
+            while end < edits.count, unchangedLines <= 2 * contextLines {
+                unchangedLines = edits[end].kind == .keep ? unchangedLines + 1 : 0
                 end += 1
             }
-            end -= max(0, quiet - contextLines)
+            end -= max(0, unchangedLines - contextLines)
 
             oldLines += count(edits[counted..<start], without: .insert)
             newLines += count(edits[counted..<start], without: .delete)
@@ -52,13 +54,18 @@ enum LineDiff {
     private static func count(_ edits: ArraySlice<Edit>, without kind: Kind) -> Int { edits.count { $0.kind != kind } }
 
     private static func hunk(_ edits: ArraySlice<Edit>, _ oldLines: Int, _ newLines: Int) -> String {
-        let (old, new) = (count(edits, without: .insert), count(edits, without: .delete))
+        let old = count(edits, without: .insert)
+        let new = count(edits, without: .delete)
         let oldStart = oldLines + (old > 0 ? 1 : 0)
         let newStart = newLines + (new > 0 ? 1 : 0)
 
         var text = "@@ -\(oldStart),\(old) +\(newStart),\(new) @@\n"
         for edit in edits {
-            text += edit.kind == .keep ? " " : edit.kind == .delete ? "-" : "+"
+            switch edit.kind {
+            case .keep: text += " "
+            case .delete: text += "-"
+            case .insert: text += "+"
+            }
             text += edit.line + "\n"
         }
         return text
@@ -76,7 +83,9 @@ enum LineDiff {
             return next
         }
 
-        let (left, right) = (before.map(number), after.map(number))
+        let left = before.map(number)
+        let right = after.map(number)
+
         // Long texts are split at lines that they share, and the sections in between are compared separately.
         var removed: Set<Int> = []
         var inserted: Set<Int> = []
@@ -88,7 +97,8 @@ enum LineDiff {
         }
 
         var edits: [Edit] = []
-        var (old, new) = (0, 0)
+        var old = 0
+        var new = 0
         while old < before.count || new < after.count {
             if removed.contains(old) {
                 edits.append((.delete, before[old]))
@@ -110,9 +120,16 @@ enum LineDiff {
     private static func compare(
         _ left: ArraySlice<Int>, _ right: ArraySlice<Int>, _ removed: inout Set<Int>, _ inserted: inout Set<Int>
     ) {
-        var (left, right) = (left, right)
-        while !left.isEmpty, left.first == right.first { (left, right) = (left.dropFirst(), right.dropFirst()) }
-        while !left.isEmpty, left.last == right.last { (left, right) = (left.dropLast(), right.dropLast()) }
+        var left = left
+        var right = right
+        while !left.isEmpty, left.first == right.first {
+            left = left.dropFirst()
+            right = right.dropFirst()
+        }
+        while !left.isEmpty, left.last == right.last {
+            left = left.dropLast()
+            right = right.dropLast()
+        }
 
         guard left.count + right.count <= searchedLinesMax else {
             removed.formUnion(left.indices)
@@ -133,7 +150,8 @@ enum LineDiff {
         func uniqueIndices(_ lines: [Int]) -> [Int: Int] {
             Dictionary(zip(lines, lines.indices)) { _, _ in -1 }.filter { $0.value >= 0 }
         }
-        let (inLeft, inRight) = (uniqueIndices(left), uniqueIndices(right))
+        let inLeft = uniqueIndices(left)
+        let inRight = uniqueIndices(right)
 
         var pairs: [(old: Int, new: Int, previous: Int?)] = []
         // For each length, the pair that ends a sequence of this length earliest.
@@ -141,7 +159,8 @@ enum LineDiff {
         for (old, line) in left.enumerated() where inLeft[line] != nil {
             guard let new = inRight[line] else { continue }
 
-            var (low, high) = (0, ends.count)
+            var low = 0
+            var high = ends.count
             while low < high {
                 let middle = (low + high) / 2
                 if pairs[ends[middle]].new < new { low = middle + 1 } else { high = middle }

@@ -35,7 +35,8 @@ package struct YAMLDocument: Sendable {
 
     /// The position of a field such as `spec.ports[0].name`, or of the nearest enclosing field that the text has.
     package func position(of field: String) -> Position {
-        var (positions, rest) = (positions, Array(("." + field).utf8)[...])
+        var positions = self.positions
+        var rest = Array(("." + field).utf8)[...]
 
         // A name can contain dots, so every possible end of the next path component is tried, the longest first.
         search: while !rest.isEmpty {
@@ -43,7 +44,8 @@ package struct YAMLDocument: Sendable {
                 guard end == rest.endIndex || ".[".utf8.contains(rest[end]),
                     let part = positions.parts[String(decoding: rest[..<end], as: UTF8.self)]
                 else { continue }
-                (positions, rest) = (part, rest[end...])
+                positions = part
+                rest = rest[end...]
                 continue search
             }
             break
@@ -56,14 +58,16 @@ package struct YAMLDocument: Sendable {
     /// escapes that YAML lacks, and need no separator.
     package static func documents(in text: String) throws(Failure) -> [YAMLDocument] {
         var documents: [YAMLDocument] = []
-        var (rest, lines) = (Array(text.utf8)[...], 0)
+        var rest = Array(text.utf8)[...]
+        var lines = 0
         while let object = firstObject(in: rest), let value = try? JSONValue(parsing: object, allowsRepeats: true) {
             lines += rest[..<object.startIndex].count { $0 == 0x0a }
 
             // The JSON parser provides the value. The YAML parser adds positions and warnings, if it can read the text.
             let blank = YAMLDocument(value: .null, repeatedKeys: [], positions: PositionTree(position: .start))
             var document = (try? yaml(String(decoding: object, as: UTF8.self), linesBefore: lines))?.first ?? blank
-            (document.value, document.linesBefore) = (value, lines)
+            document.value = value
+            document.linesBefore = lines
             documents.append(document)
 
             lines += object.count { $0 == 0x0a }
@@ -92,7 +96,9 @@ package struct YAMLDocument: Sendable {
         let text = text.drop(while: isBlank)
         guard text.first == UInt8(ascii: "{") else { return nil }
 
-        var (depth, isQuoted, index) = (0, false, text.startIndex)
+        var depth = 0
+        var isQuoted = false
+        var index = text.startIndex
         while index < text.endIndex {
             switch text[index] {
             case UInt8(ascii: "\""): isQuoted.toggle()
@@ -165,11 +171,14 @@ package struct YAMLDocument: Sendable {
 
         /// Detects two objects that have merged into one mapping because the separator between them is missing.
         private mutating func noteSecondObject(in entries: [YAMLNode.Member]) {
-            guard steps.isEmpty || steps.count == 2 && steps[0] == ".items", missingSeparator == nil,
-                let kind = entries.first(where: { $0.name == "kind" }), !kind.replaced.isEmpty,
+            let isObjectRoot = steps.isEmpty || steps.count == 2 && steps[0] == ".items"
+            guard isObjectRoot, missingSeparator == nil else { return }
+            guard let kind = entries.first(where: { $0.name == "kind" }), !kind.replaced.isEmpty else { return }
+
+            let hasSecondObject =
                 kind.replaced.contains(where: { $0.scalar != kind.value.scalar })
-                    || entries.contains(where: { $0.name == "metadata" && !$0.replaced.isEmpty })
-            else { return }
+                || entries.contains(where: { $0.name == "metadata" && !$0.replaced.isEmpty })
+            guard hasSecondObject else { return }
 
             let separator = steps.isEmpty ? "a line with ---" : "a dash"
             missingSeparator = failure(

@@ -74,8 +74,7 @@ package struct YAMLWriter {
         case .object: text += "{}"
         case .string(let string):
             if Self.isLiteral(string) {
-                let ending = string.hasSuffix("\n\n") ? "+" : string.hasSuffix("\n") ? "" : "-"
-                text += "|" + ending
+                text += "|" + Self.chompingIndicator(for: string)
 
                 var lines = string.split(separator: "\n", omittingEmptySubsequences: false)
                 if string.hasSuffix("\n") { lines.removeLast() }
@@ -89,6 +88,12 @@ package struct YAMLWriter {
             }
         }
         text += "\n"
+    }
+
+    /// The indicator with which a literal block keeps the string's trailing line feeds: several, one or none.
+    private static func chompingIndicator(for string: String) -> String {
+        if string.hasSuffix("\n\n") { return "+" }
+        return string.hasSuffix("\n") ? "" : "-"
     }
 
     private mutating func indent(_ level: Int) { text += String(repeating: "  ", count: level) }

@@ -58,7 +58,8 @@ package struct Deletion {
     /// What has become of the deleted objects, such as `exists now`; nil if they are simply gone.
     package var state: String? {
         func part(_ some: [Bytes], _ text: String) -> String? {
-            some.isEmpty ? nil : keys.count == 1 ? text : "\(some.count) \(text)"
+            guard !some.isEmpty else { return nil }
+            return keys.count == 1 ? text : "\(some.count) \(text)"
         }
 
         let parts = [
@@ -116,7 +117,8 @@ package struct Deletion {
         let roots = locations(group.roots).filter { !$0.isContainer }
         let workloads = roots.filter(PendingFinalizers.isWorkload)
         let hasTitle = !releases.isEmpty || locations(shown).contains(where: \.isNamespace)
-        if parts.isEmpty || !hasTitle && !workloads.isEmpty {
+        let needsObjectNames = parts.isEmpty || !hasTitle && !workloads.isEmpty
+        if needsObjectNames {
             let candidates = workloads + roots.filter { !PendingFinalizers.isWorkload($0) }
             let first = candidates.prefix(parts.isEmpty ? 2 : 1)
             parts += first.map { "\($0.kindName) \($0.fullName)" }
@@ -131,9 +133,9 @@ package struct Deletion {
             }
         }
 
-        let wide = rest.count { $0.namespace == nil }
-        if wide > 0 { parts.append(counted(wide, "cluster-wide object")) }
-        if rest.count > wide { parts.append(counted(rest.count - wide, "other")) }
+        let clusterWideCount = rest.count { $0.namespace == nil }
+        if clusterWideCount > 0 { parts.append(counted(clusterWideCount, "cluster-wide object")) }
+        if rest.count > clusterWideCount { parts.append(counted(rest.count - clusterWideCount, "other")) }
         return parts.joined(separator: ", ")
     }
 

@@ -66,12 +66,12 @@ struct DeletionGrouping {
             ?? candidates.first { belongs(index, to: groups[$0]) }
         if found == nil { groups.append(Group(began: ending.start, latest: ending.start)) }
 
-        let location = found ?? groups.count - 1
-        groups[location].roots.append(index)
-        groups[location].latest = ending.start
-        if let end = ending.finished, end.revision > ending.start.revision { groups[location].lateEnds.append(end) }
-        if let application = ending.application { groups[location].applications.insert(application) }
-        return location
+        let groupIndex = found ?? groups.count - 1
+        groups[groupIndex].roots.append(index)
+        groups[groupIndex].latest = ending.start
+        if let end = ending.finished, end.revision > ending.start.revision { groups[groupIndex].lateEnds.append(end) }
+        if let application = ending.application { groups[groupIndex].applications.insert(application) }
+        return groupIndex
     }
 
     /// True if the same command probably deleted this root and the group's roots.
@@ -82,13 +82,13 @@ struct DeletionGrouping {
         guard ending.isSeen, ending.id.createRevision < group.began.revision else { return false }
 
         let isRelated = ending.application.map(group.applications.contains) ?? false
-        let follows = !timeline.isPause(
+        let followsWithoutPause = !timeline.isPause(
             from: group.latest, to: ending.start, beside: isRelated ? nil : causes.locations[index])
 
         if causes.uninstalls.contains(index) {
             // A `helm uninstall` begins its own group, unless an operator runs Helm for a custom object that the group
             // is deleting.
-            return follows
+            return followsWithoutPause
                 && group.roots.contains {
                     causes.locations[$0]?.isCustom == true && causes.endings[$0].isEnding(at: revision)
                 }
@@ -99,24 +99,24 @@ struct DeletionGrouping {
             let isRunning = causes.endings[record].isEnding(at: revision)
             // An encrypted object does not show its release or its owner.
             if ending.isOpaque {
-                return follows || isRunning && causes.locations[index]?.namespace == causes.locations[record]?.namespace
+                return followsWithoutPause
+                    || isRunning && causes.locations[index]?.namespace == causes.locations[record]?.namespace
             }
 
-            let hasGoneOn =
+            let lastRootIsContainer =
                 group.roots.count > 1 && causes.locations[group.roots[group.roots.count - 1]]?.isContainer == true
-            return follows && ending.release == nil
-                && (isRunning || hasGoneOn || causes.locations[index]?.isContainer == true)
+            return followsWithoutPause && ending.release == nil
+                && (isRunning || lastRootIsContainer || causes.locations[index]?.isContainer == true)
         }
 
         // Without any clock, a change of the object is the only sign that it was still wanted.
-        if ending.start.seconds == nil, !timeline.hasClock, ending.lastChange > group.began.revision, !isRelated,
-            causes.locations[index]?.builtInName != "persistentvolumes"
-        {
-            return false
-        }
+        let hasNoClock = ending.start.seconds == nil && !timeline.hasClock
+        let changedSinceGroupBegan = ending.lastChange > group.began.revision
+        let isVolume = causes.locations[index]?.builtInName == "persistentvolumes"
+        if hasNoClock, changedSinceGroupBegan, !isRelated, !isVolume { return false }
 
         // A tool that prunes in waves waits for each wave to end.
-        return follows
+        return followsWithoutPause
             || isRelated
                 && group.lateEnds.contains {
                     $0.revision < revision && !timeline.isPause(from: $0, to: ending.start)

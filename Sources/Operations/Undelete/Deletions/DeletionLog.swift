@@ -96,8 +96,8 @@ struct DeletionLog {
         for var lifetime in open.values {
             // If a key is missing or terminating at the start of the newer part, its deletion began before that part.
             let isGone = newer[lifetime.id.key] != lifetime.id.createRevision
-            let isGoing = ended[lifetime.id].map { $0.start.revision <= gapEnd } ?? false
-            if revisions.upperBound < gapEnd, isGone || isGoing {
+            let isTerminating = ended[lifetime.id].map { $0.start.revision <= gapEnd } ?? false
+            if revisions.upperBound < gapEnd, isGone || isTerminating {
                 lifetime.isSeen = lifetime.began != nil
                 lifetime.began = lifetime.began ?? unseen
                 if isGone { lifetime.finished = lifetime.finished ?? unseen }

@@ -15,7 +15,7 @@ struct ObjectLifetime {
         "replicasets", "controllerrevisions", "jobs", "endpointslices",
     ]
     /// Kubernetes creates and deletes the objects of these resources by itself.
-    private static let records: Set<String> = [
+    private static let bookkeepingResources: Set<String> = [
         "ipaddresses", "certificatesigningrequests", "volumeattachments", "csistoragecapacities", "resourceslices",
         "csinodes",
     ]
@@ -57,7 +57,7 @@ struct ObjectLifetime {
         isOpaque = object.isOpaque
         identity = object.isMadeByControllers ? nil : object.identity
 
-        isRoutine = Self.records.contains(location.builtInName)
+        isRoutine = Self.bookkeepingResources.contains(location.builtInName)
         // `martletctl setup` tests k3s with such an object.
         if location.builtInName == "configmaps", location.name.hasPrefix("martlet-check-") { isRoutine = true }
         if location.builtInName == "endpoints" { service = location.fullName }

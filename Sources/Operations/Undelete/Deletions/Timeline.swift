@@ -75,7 +75,8 @@ struct Timeline {
         guard hasClock else {
             let near = location.flatMap { creations[$0.namespace] } ?? []
             let next = near.dropFirst(Self.count(of: near) { $0 <= earlier.revision }).first
-            return next ?? .max < later.revision || later.revision - earlier.revision > Self.pauseRevisions
+            let hasCreationBetween = (next ?? .max) < later.revision
+            return hasCreationBetween || later.revision - earlier.revision > Self.pauseRevisions
         }
 
         return spans.dropFirst(Self.count(of: spans) { $0.upperBound <= earlier.revision })

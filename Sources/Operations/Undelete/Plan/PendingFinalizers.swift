@@ -48,16 +48,17 @@ struct PendingFinalizers {
             + "back (\(UndeleteReport.names(woken.map { registry.title(of: $0.key) }))), it would erase what the "
             + "object stands for. \(precaution)Let the deletion finish without the operator, and then repeat this "
             + "command. The objects of the deletion come back as they were before it:"
-        return .failure(([text] + objects.map { "  " + Self.removal(from: $0) }).joined(separator: "\n"))
+        return .failure(([text] + objects.map { "  " + Self.removalCommand(from: $0) }).joined(separator: "\n"))
     }
 
+    /// The object's finalizers that are not Kubernetes' own, with their positions in its list.
     private static func foreign(of object: StoredObject) -> [(offset: Int, element: String)] {
         (object.relations?.finalizers ?? []).enumerated().filter { !isOfKubernetes($0.element) }
     }
 
     /// The command that removes the operators' finalizers. Its patch fails if their positions have changed meanwhile,
     /// so it never removes another finalizer.
-    private static func removal(from object: StoredObject) -> String {
+    private static func removalCommand(from object: StoredObject) -> String {
         let operations: [JSONValue] = foreign(of: object).reversed().flatMap { position, name -> [JSONValue] in
             let path = JSONValue.string("/metadata/finalizers/\(position)")
             return [["op": "test", "path": path, "value": .string(name)], ["op": "remove", "path": path]]

@@ -42,8 +42,8 @@ struct Readability {
 
     /// True if more objects of this resource may change the result.
     func wantsMore(of path: String) -> Bool {
-        let borrowers = path == Self.secretsPath ? needed.keys.filter { seen[$0] == nil } : []
-        return ([path] + borrowers).contains { path in !(needed[path] ?? []).allSatisfy { isProven($0, path) } }
+        let emptyPaths = path == Self.secretsPath ? needed.keys.filter { seen[$0] == nil } : []
+        return ([path] + emptyPaths).contains { path in !(needed[path] ?? []).allSatisfy { isProven($0, path) } }
             || needed[path] != nil && seen[path] == nil
     }
 

@@ -56,7 +56,7 @@ extension UndeletePlan {
             return .account(account)
         }
 
-        return object.relations?.ownerUIDs.isEmpty == false && parents.contains(where: hasReturned)
-            ? .collector : .request
+        let hasRestoredOwner = object.relations?.ownerUIDs.isEmpty == false && parents.contains(where: hasReturned)
+        return hasRestoredOwner ? .collector : .request
     }
 }

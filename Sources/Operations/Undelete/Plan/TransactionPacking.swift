@@ -27,7 +27,7 @@ struct TransactionPacking {
     private enum Rank: Comparable {
         case container
         /// The objects that controllers create as soon as they see a namespace. They share its transaction if they fit.
-        case madeAnew
+        case namespaceDefault
         /// Kubernetes deletes a token whose account is missing.
         case account
         case configuration
@@ -66,7 +66,7 @@ struct TransactionPacking {
 
         var waiting = Self.trees(among: members, selection).reversed().map { (tree: $0, isWhole: true) }
         func paths(_ tree: [Int]) -> [String] { tree.compactMap { objects[$0].location?.resource.path } }
-        let numerous = Set(Dictionary(grouping: paths(members)) { $0 }.filter { $1.count > Self.burstMax }.keys)
+        let crowdedPaths = Set(Dictionary(grouping: paths(members)) { $0 }.filter { $1.count > Self.burstMax }.keys)
 
         var bytes = 0
         while let (tree, isWhole) = waiting.popLast() {
@@ -79,7 +79,7 @@ struct TransactionPacking {
                 let below = Self.trees(among: Array(tree.dropFirst()), selection)
                 waiting += ([[top]] + below).reversed().map { ($0, false) }
             } else if let last = transactions.last, fits(count: last.count + tree.count, bytes: bytes + treeBytes),
-                numerous.intersection(paths(tree)).isDisjoint(with: paths(last))
+                crowdedPaths.intersection(paths(tree)).isDisjoint(with: paths(last))
             {
                 transactions[transactions.count - 1] += tree
                 bytes += treeBytes
@@ -120,21 +120,21 @@ struct TransactionPacking {
     private static func ownersFirst(_ tree: [Int], _ selection: UndeleteSelection) -> [Int] {
         guard tree.count > 1 else { return tree }
 
-        var awaited = Dictionary(uniqueKeysWithValues: tree.map { ($0, 0) })
-        for index in tree { awaited[index] = selection.parents[index].count { awaited[$0] != nil } }
+        var pendingParents = Dictionary(uniqueKeysWithValues: tree.map { ($0, 0) })
+        for index in tree { pendingParents[index] = selection.parents[index].count { pendingParents[$0] != nil } }
 
-        var ordered = tree.filter { awaited[$0] == 0 }
+        var ordered = tree.filter { pendingParents[$0] == 0 }
         var next = 0
         while next < ordered.count {
             for child in selection.children[ordered[next]] {
-                awaited[child]? -= 1
-                if awaited[child] == 0 { ordered.append(child) }
+                pendingParents[child]? -= 1
+                if pendingParents[child] == 0 { ordered.append(child) }
             }
             next += 1
         }
 
         // Objects that own each other in a cycle have no valid order, so they and their dependents come last.
-        return ordered + tree.filter { awaited[$0] != 0 }
+        return ordered + tree.filter { pendingParents[$0] != 0 }
     }
 
     private static func rank(of object: StoredObject) -> Rank {
@@ -142,11 +142,13 @@ struct TransactionPacking {
         if location.isNamespace || location.isDefinition { return .container }
 
         switch (location.builtInName, location.name) {
-        case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): return .madeAnew
+        case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): return .namespaceDefault
         case ("serviceaccounts", _): return .account
         case ("secrets", _) where object.relations?.account != nil: return .dependent
         case (let name, _) where workloads.contains(name): return .workload
-        default: return location.isCustom ? .custom : object.isOpaque ? .dependent : .configuration
+        default:
+            if location.isCustom { return .custom }
+            return object.isOpaque ? .dependent : .configuration
         }
     }
 }

@@ -256,18 +256,18 @@ struct UndeletePlan {
         let key = selection.partnerKey(of: index)
         let coming = key.flatMap(selection.index(of:)).flatMap { fates[$0] == .comesBack ? selection.objects[$0] : nil }
         let partner = key.flatMap { live[$0] } ?? coming
-        let isLeaving = key.flatMap { live[$0] }?.isTerminating == true
+        let partnerIsTerminating = key.flatMap { live[$0] }?.isTerminating == true
 
         if let uid = object.relations?.claimUID {
-            return partner?.mayHave(uid: uid) == true && !isLeaving ? nil : .claimIsGone(key ?? Bytes())
+            return partner?.mayHave(uid: uid) == true && !partnerIsTerminating ? nil : .claimIsGone(key ?? Bytes())
         }
 
         guard let key else { return nil }
         guard let volume = partner else { return .volumeIsGone(key) }
-        let isOwn =
+        let belongsToClaim =
             object.mayHave(uid: volume.relations?.claimUID)
             && [nil, object.location?.fullName].contains(volume.relations?.claim)
-        return isOwn && !isLeaving ? nil : .volumeIsTaken(key)
+        return belongsToClaim && !partnerIsTerminating ? nil : .volumeIsTaken(key)
     }
 
     private func hasOwners(_ index: Int) -> Bool { selection.objects[index].relations?.ownerUIDs.isEmpty == false }
@@ -280,14 +280,15 @@ struct UndeletePlan {
         guard circumstances.hasGarbageCollector, fates[index] == .comesBack, hasOwners(index) else { return false }
 
         let parents = selection.parents[index]
-        let isMiddle = selection.children[index].contains { fates[$0] == .comesBack && hasOwners($0) }
-        if isMiddle, parents.contains(where: hasReturned) { return true }
+        let hasReturningDependents = selection.children[index].contains { fates[$0] == .comesBack && hasOwners($0) }
+        if hasReturningDependents, parents.contains(where: hasReturned) { return true }
 
         let isNamespaced = selection.objects[index].location?.namespace != nil
         return parents.contains { parent in
             guard fates[parent] == .comesBack, let location = selection.objects[parent].location else { return false }
             let definition = selection.scope.registry.definition(of: location)
-            return isNamespaced && location.namespace == nil || definition.flatMap(fate(of:)) == .comesBack
+            let hasClusterWideOwner = isNamespaced && location.namespace == nil
+            return hasClusterWideOwner || definition.flatMap(fate(of:)) == .comesBack
         }
     }
 

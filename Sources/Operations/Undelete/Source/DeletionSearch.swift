@@ -131,16 +131,16 @@ struct DeletionSearch {
 
         let all = lifetimes.compactMap { ending(of: $0.key, $0.value) }
             .sorted { ($0.began, $0.id.key) > ($1.began, $1.id.key) }
-        let own = all.filter { scope.names($0.id.key) }
-        guard !own.isEmpty else { return nil }
+        let inScope = all.filter { scope.names($0.id.key) }
+        guard !inScope.isEmpty else { return nil }
 
         // A run is a series of deletions that count as one accident. Keys that were deleted with their namespace or
         // definition are never part of a run.
         let byKey = Dictionary(grouping: all, by: \.id.key)
-        let around = container(of: own[0], among: byKey)
-        let loose = own.prefix { container(of: $0, among: byKey) == nil }
-        let count = scope.isPrefix && around == nil ? Self.latestRun(in: Array(loose)) : 1
-        let first = own[count - 1]
+        let containerEnding = container(of: inScope[0], among: byKey)
+        let independent = inScope.prefix { container(of: $0, among: byKey) == nil }
+        let runLength = scope.isPrefix && containerEnding == nil ? Self.latestRun(in: Array(independent)) : 1
+        let first = inScope[runLength - 1]
 
         if scope.isContainer, first.lifetime.isOpaque, first.lifetime.deleted != nil {
             throw .failure(
@@ -148,7 +148,7 @@ struct DeletionSearch {
                     + "when its deletion began: name a moment before that with --to-revision or --to-time")
         }
 
-        let start = around ?? first
+        let start = containerEnding ?? first
         guard let revision = readable(through: start.began - 1) else { return nil }
         guard scope.isPrefix || revision >= first.id.createRevision else { return nil }
 
@@ -157,10 +157,11 @@ struct DeletionSearch {
             revision: revision, reason: isSeen ? .deletion(seconds: start.lifetime.beganSeconds) : .unseenDeletion)
         guard scope.isPrefix else { return choice }
 
-        let earlier = own.filter { $0.began <= revision && live[$0.id.key] == nil }
+        let earlier = inScope.filter { $0.began <= revision && live[$0.id.key] == nil }
         choice.earlierCount = Set(earlier.map(\.id.key)).count
         choice.earlierRevision = earlier.first.flatMap { readable(through: $0.began - 1) } ?? 0
-        choice.mayBeginEarlier = isSeen && around == nil && count == own.count && reachesOldestPart(own)
+        choice.mayBeginEarlier =
+            isSeen && containerEnding == nil && runLength == inScope.count && reachesOldestPart(inScope)
         return choice
     }
 

@@ -26,7 +26,7 @@ package struct UndeleteSource {
     }
 
     /// The point in the backups from which a search goes backwards.
-    private struct End {
+    private struct SearchStart {
         let chain: BackupChain
         /// Nil for the chain's last revision.
         var limit: Int64?
@@ -84,15 +84,15 @@ package struct UndeleteSource {
             let state = try await readHistory(of: target, through: newest, &reader, areas, body)
             return (reader, state)
         case .backups(let archive, _):
-            return try Self.failing {
-                let end = try moment(in: archive, warn: target.progress.warn)
-                var reader = make(end.limit)
-                let state = try readBackups(archive, end, &reader, areas, warn: target.progress.warn, body)
+            return try Self.wrappingErrors {
+                let start = try moment(in: archive, warn: target.progress.warn)
+                var reader = make(start.limit)
+                let state = try readBackups(archive, start, &reader, areas, warn: target.progress.warn, body)
                 return (reader, state)
             }
         case .snapshot(let file, let identities, let checksHash):
             var reader = make(toRevision)
-            let state = try Self.failing {
+            let state = try Self.wrappingErrors {
                 try AgeReader.withContent(of: file, identities: identities, in: nil) { path in
                     let saved = try SavedSnapshot(
                         path: path, checksHash: checksHash, progress: target.progress.transfer)
@@ -103,7 +103,7 @@ package struct UndeleteSource {
         }
     }
 
-    private static func failing<Result>(_ body: () throws -> Result) throws(UndeleteError) -> Result {
+    private static func wrappingErrors<Result>(_ body: () throws -> Result) throws(UndeleteError) -> Result {
         do { return try body() } catch { throw .failure("\(error)") }
     }
 
@@ -142,20 +142,20 @@ package struct UndeleteSource {
     }
 
     private func readBackups(
-        _ archive: BackupArchive, _ end: End, _ reader: inout some HistoryReader,
+        _ archive: BackupArchive, _ start: SearchStart, _ reader: inout some HistoryReader,
         _ areas: [Bytes], warn: (String) -> Void, _ body: (KeyRecord) -> Void
     ) throws -> SourceState? {
         let prefixes = reader.prefixes
         var read: [(stretch: BackupStretch, revisions: ClosedRange<Int64>)] = []
-        let own = archive.stretches(leadingTo: end.chain, revision: end.limit)
-        for stretch in own + archive.stretches(of: end.ancestors) {
+        let own = archive.stretches(leadingTo: start.chain, revision: start.limit)
+        for stretch in own + archive.stretches(of: start.ancestors) {
             if let last = read.last?.stretch,
                 try !reader.needsOlderPart(isAdjacent: stretch.leadsTo(last), before: last.start.seconds)
             {
                 break
             }
 
-            let found = try archive.forEachRecord(in: stretch, prefixes: prefixes, through: end.limit, warn: warn) {
+            let found = try archive.forEachRecord(in: stretch, prefixes: prefixes, through: start.limit, warn: warn) {
                 reader.add($0)
             }
             guard let revisions = found else { continue }
@@ -164,7 +164,7 @@ package struct UndeleteSource {
                 revisions, startSeconds: revisions.lowerBound == stretch.start.revision ? stretch.start.seconds : nil)
             read.append((stretch, revisions))
 
-            guard let gap = stretch.gap, end.limit.map(revisions.contains) != true else { continue }
+            guard let gap = stretch.gap, start.limit.map(revisions.contains) != true else { continue }
             // The missing backup file may have had later versions of the keys, so the user must decide whether to
             // accept the older ones.
             if let choice = try reader.choice(), choice.reason == .unseenDeletion {
@@ -190,13 +190,13 @@ package struct UndeleteSource {
     }
 
     /// The chain at whose end the search begins, or the chain and the revision of the moment that the flags name.
-    private func moment(in archive: BackupArchive, warn: (String) -> Void) throws -> End {
+    private func moment(in archive: BackupArchive, warn: (String) -> Void) throws -> SearchStart {
         let chains = archive.chains
         if let toSeconds {
             let target = BackupTarget.time(toSeconds)
             let revision = try archive.withState(at: target, warn: warn) { _, moment, _ in moment.revision }
             let chain = try BackupChoice(target, among: chains).chain
-            return End(chain: chain, limit: revision, ancestors: archive.ancestors(of: chain))
+            return SearchStart(chain: chain, limit: revision, ancestors: archive.ancestors(of: chain))
         }
 
         guard let toRevision else {
@@ -212,16 +212,16 @@ package struct UndeleteSource {
                     "the backup location has several histories; this command uses that of \(chain.title), and "
                         + "--history chooses another")
             }
-            return End(chain: chain, ancestors: ancestors)
+            return SearchStart(chain: chain, ancestors: ancestors)
         }
 
         // A snapshot without incremental files also contains the revisions since its last compaction.
         let later = chains.filter { $0.end.revision >= toRevision }.min { $0.end.revision < $1.end.revision }
         if let later, archive.histories.count == 1, chains.allSatisfy({ $0.id == nil }) {
-            return End(chain: later, limit: toRevision)
+            return SearchStart(chain: later, limit: toRevision)
         }
 
         let chain = try BackupChoice(.revision(toRevision), among: chains).chain
-        return End(chain: chain, limit: toRevision, ancestors: archive.ancestors(of: chain))
+        return SearchStart(chain: chain, limit: toRevision, ancestors: archive.ancestors(of: chain))
     }
 }

@@ -40,9 +40,10 @@ package struct UndeleteWrites {
             do throws(ClientError) {
                 // Other Services and Nodes may have taken addresses since the plan was computed.
                 for prefix in AddressBook.prefixes(for: transaction, in: target.registry) {
-                    let news = try await target.objects(withPrefix: prefix, changedAfter: checked[prefix] ?? revision)
-                    for object in news.objects { inUse.add(object) }
-                    checked[prefix] = news.revision
+                    let changed = try await target.objects(
+                        withPrefix: prefix, changedAfter: checked[prefix] ?? revision)
+                    for object in changed.objects { inUse.add(object) }
+                    checked[prefix] = changed.revision
                 }
 
                 let taken = Set(transaction.filter { inUse.conflict(with: $0) != nil }.map(\.key))
