@@ -4,8 +4,8 @@ import NIOConcurrencyHelpers
 package import NIOCore
 
 extension Endpoint {
-    /// The TLS settings of connections to the endpoint; nil for plain text. Reads the TLS files. Throws UNAVAILABLE with the
-    /// reason if they cannot be used.
+    /// The TLS settings of connections to the endpoint; nil for plain text. Reads the TLS files. Throws UNAVAILABLE
+    /// with the reason if they cannot be used.
     ///
     /// - Parameters:
     ///   - tls: the client's settings.

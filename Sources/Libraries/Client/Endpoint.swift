@@ -1,8 +1,8 @@
 package import MartletTransport
 
 /// A server's address as given in `--endpoints`: a `ServerURL` whose scheme and port may be missing. The default port
-/// is 2379. As in etcd's client, a missing host is this machine, any host may have brackets, and a user before the host and
-/// a path after the port are ignored.
+/// is 2379. As in etcd's client, a missing host is this machine, any host may have brackets, and a user before the host
+/// and a path after the port are ignored.
 package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// The use of TLS that the scheme demands. For an endpoint without a scheme it is `configured`: the client's
     /// settings decide.

@@ -14,6 +14,7 @@
 // - An undelete never replaces an object, so a run may be interrupted and repeated. It creates only missing keys, and
 //   changes an existing key only to restore its owner references.
 // - A revert replaces an object only if the object has not changed since the plan.
+
 import MartletBackups
 import MartletClient
 package import MartletPrimitives
@@ -267,7 +268,8 @@ package struct Undeletion {
         return danger
     }
 
-    /// Throws if a workload would come back while an object of the plan, or of its whole deletion, waits for an operator.
+    /// Throws if a workload would come back while an object of the plan, or of its whole deletion, waits for an
+    /// operator.
     private func refuseWaking(_ plan: UndeletePlan, beside deletion: Deletion?, precaution: String) async throws {
         var live = try await target.read(deletion?.unfinishedKeys ?? [])
         for object in plan.terminating { live[object.key] = plan.live[object.key] }

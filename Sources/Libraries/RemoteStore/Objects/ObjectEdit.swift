@@ -1,4 +1,5 @@
-/// A change of one field in a stored object, which is JSON or an API server's protobuf. All other fields keep their values.
+/// A change of one field in a stored object, which is JSON or an API server's protobuf. All other fields keep their
+/// values.
 package enum ObjectEdit {
     /// Gives a PersistentVolume the reclaim policy Retain.
     case retainVolume
@@ -60,7 +61,8 @@ package enum ObjectEdit {
 
     /// Replaces the field at the end of a path of field numbers with these contents, each a message or a text.
     ///
-    /// Kubernetes' built-in kinds have no numbers of fixed width on these paths, so every number is written as a varint.
+    /// Kubernetes' built-in kinds have no numbers of fixed width on these paths, so every number is written as a
+    /// varint.
     private static func replacing(_ path: [Int], in message: ArraySlice<UInt8>, with contents: [[UInt8]]) -> [UInt8]? {
         var replacements = contents
         if path.count > 1 {

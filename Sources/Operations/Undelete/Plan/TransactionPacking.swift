@@ -41,7 +41,8 @@ struct TransactionPacking {
     private static let overheadBytes = 64
     /// Covers the header that a server adds to a request.
     private static let headerBytes = 256
-    /// The events that the smallest buffer of a watch holds. Source: `minWatchChanSize` of the API server's watch cache.
+    /// The events that the smallest buffer of a watch holds. Source: `minWatchChanSize` of the API server's watch
+    /// cache.
     private static let burstMax = 10
     private static let workloads: Set<String> = [
         "pods", "replicationcontrollers", "replicasets", "deployments", "statefulsets", "daemonsets", "jobs",

@@ -292,8 +292,8 @@ struct UndeletePlan {
         }
     }
 
-    /// True for an object that an interrupted run has written without its owner references. Only `undelete` creates a key
-    /// again with the same UID.
+    /// True for an object that an interrupted run has written without its owner references. Only `undelete` creates a
+    /// key again with the same UID.
     private func lacksOwners(_ index: Int) -> Bool {
         guard fates[index] == .exists, hasOwners(index), hasReturned(index) else { return false }
         return live[selection.objects[index].key]?.relations?.ownerUIDs.isEmpty == true

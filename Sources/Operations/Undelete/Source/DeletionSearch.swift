@@ -26,9 +26,9 @@ struct SourceChoice: Equatable {
 /// Finds the revision before the latest deletion began. It has no I/O: the caller adds parts of the history, the newest
 /// part first, until there is a choice. Parts may overlap, and there may be gaps between them.
 ///
-/// Kubernetes deletes in steps. The last versions of an object have a `deletionTimestamp`, and would be deleted again if
-/// they came back. Therefore a deletion begins with the first such version, or with that of the object's namespace or
-/// definition.
+/// Kubernetes deletes in steps. The last versions of an object have a `deletionTimestamp`, and would be deleted again
+/// if they came back. Therefore a deletion begins with the first such version, or with that of the object's namespace
+/// or definition.
 struct DeletionSearch {
     /// Deletions under a prefix that are further apart than this are not the same accident.
     private static let pauseSecondsMax = 60

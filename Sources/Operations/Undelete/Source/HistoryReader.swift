@@ -2,8 +2,8 @@ import MartletBackups
 import MartletPrimitives
 import RemoteStore
 
-/// Gets the history of a source in parts, the newest part first, until it has enough. Parts may overlap, and there may be
-/// gaps between them.
+/// Gets the history of a source in parts, the newest part first, until it has enough. Parts may overlap, and there may
+/// be gaps between them.
 protocol HistoryReader {
     /// The prefixes of the keys that the reader needs. No prefix begins with another.
     var prefixes: [Bytes] { get }

@@ -62,7 +62,8 @@ package struct UndeleteTarget {
             }
 
             request.key = last.key + [0]
-            // etcd counts the rest of the range for each page, so small pages of small values would take quadratic time.
+            // etcd counts the rest of the range for each page, so small pages of small values would take quadratic
+            // time.
             let bytes = page.kvs.reduce(0) { $0 + $1.value.count }
             if !keysOnly, bytes < 2 << 20 { request.limit = min(2 * request.limit, Self.pageKeys / 5) }
         }
