@@ -1,11 +1,13 @@
 extension YAMLNode {
-    /// The text of a file in UTF-8, or in UTF-16 with a byte order mark, as Windows' tools save it. The mark is removed.
+    /// The text of a file in UTF-8, or in UTF-16 with a byte order mark, as Windows' tools save it. The mark is
+    /// removed.
     package static func text(decoding bytes: [UInt8]) throws(SyntaxError) -> String {
         let isLittleEndian = bytes.starts(with: [0xFF, 0xFE])
         guard isLittleEndian || bytes.starts(with: [0xFE, 0xFF]) else {
             let body = bytes.dropFirst(bytes.starts(with: byteOrderMark) ? byteOrderMark.count : 0)
             if body.prefix(2).contains(0) { throw wrongEncoding(at: .start) }
             if let text = String(validating: body, as: UTF8.self) { return text }
+
             let lines = body.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
             let line = lines.firstIndex { String(validating: $0, as: UTF8.self) == nil } ?? 0
             throw wrongEncoding(at: Position(line: line + 1, column: 1))
@@ -14,14 +16,15 @@ extension YAMLNode {
             let unit = UInt16(bytes[offset]) << 8 | UInt16(bytes[offset + 1])
             return isLittleEndian ? unit.byteSwapped : unit
         }
-        // The mark of UTF-32 is that of UTF-16 and a zero.
+
+        // The byte order mark of little-endian UTF-32 reads as that of UTF-16, followed by a zero unit.
         guard bytes.count % 2 == 0, units.first != 0, let text = String(validating: units, as: UTF16.self) else {
             throw wrongEncoding(at: .start)
         }
         return text
     }
 
-    /// The bytes of a text without the byte order marks that begin a line. Files that were joined have them, and
+    /// The bytes of a text without the byte order marks that begin a line. Concatenated files have them, and
     /// libyaml would take them for a part of the next key.
     static func bytesWithoutMarks(_ text: String) -> [UInt8] {
         var bytes: [UInt8] = []

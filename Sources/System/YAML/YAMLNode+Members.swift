@@ -4,16 +4,17 @@ extension YAMLNode {
         package let name: String
         package let key: YAMLNode
         package let value: YAMLNode
-        /// The values that the mapping itself gave for this name earlier. Go's readers drop them in silence.
+        /// The values that the mapping itself gave for this name earlier. Go's readers silently drop them.
         package fileprivate(set) var replaced: [YAMLNode] = []
     }
 
     /// The members of a mapping, each name once, with merge keys (`<<`) resolved. Nil for any other node.
     ///
-    /// Names are compared by their bytes. As in go-yaml v2, the later of two entries wins, also when it comes from a
+    /// Names are compared by their bytes. As in go-yaml v2, the later of two entries wins, even if it comes from a
     /// merge key; in a list of merged mappings the earlier one wins.
     package func members() throws(SyntaxError) -> [Member]? {
         guard let entries else { return nil }
+
         var collector = Collector()
         try collector.add(entries, areMerged: false)
         return collector.members
@@ -47,6 +48,7 @@ extension YAMLNode {
                 members.append(member)
                 return
             }
+
             // The list is moved, not copied, so that many repetitions cost linear time.
             var member = member
             swap(&member.replaced, &members[slot.index].replaced)

@@ -1,7 +1,19 @@
+// YAML: reads configuration files, manifests and conformance cases into trees of nodes.
+//
+// Purpose: libyaml parses the syntax (`YAMLParser`). This module adds the meaning that Go's readers give to scalars
+// (`YAMLScalar`) and to mappings (`members()`), so that a file means the same here as in etcd and kubectl.
+//
+// Owner: none. Nodes are immutable values, and each call has its own parser.
+//
+// Invariants:
+// - A tree has no cycle, because an alias can refer only to a node that is complete.
+// - The limits of depth and size count aliases as expanded, so a small text cannot produce a huge tree.
+// - Every node and every error has a position in the text.
+
 /// A value of a YAML text, with its position. The system's libyaml parses the text.
 ///
-/// Scalars keep their text, because conformance cases type them by their own rules. `scalar` and `members()` read nodes as
-/// etcd and kubectl do. An alias shares the memory of its anchor.
+/// Scalars keep their text, because conformance cases type them by their own rules. `scalar` and `members()` read nodes
+/// as etcd and kubectl do. An alias shares the memory of its anchor.
 package struct YAMLNode: Sendable {
     /// A position in the text. Lines and columns begin at 1.
     package struct Position: Sendable, Hashable {

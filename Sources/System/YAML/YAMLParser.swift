@@ -25,7 +25,7 @@ final class YAMLParser {
     private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
     private let input: UnsafeMutableBufferPointer<UInt8>
     private var anchors: [String: Tree] = [:]
-    /// What the aliases of all documents so far stand for.
+    /// The total size of the nodes that aliases have repeated, in all documents so far.
     private var repeated = (nodes: 0, bytes: 0)
 
     init(_ text: String) {
@@ -59,6 +59,7 @@ final class YAMLParser {
             throw .init(position: problemPosition, message: problem)
         }
         defer { yaml_event_delete(&event) }
+
         let position = Self.position(event.start_mark)
         switch event.type {
         case YAML_STREAM_START_EVENT, YAML_DOCUMENT_START_EVENT, YAML_DOCUMENT_END_EVENT:
@@ -104,12 +105,14 @@ final class YAMLParser {
             if nodes > Self.nodesMax, level >= Self.itemLevel {
                 throw .init(position: position, message: Self.tooManyFields)
             }
+
             guard let child = try next(level: level + 1) else { break }
             children.append(child.root)
             nodes += child.nodes
             bytes += child.bytes
             levelsBelow = max(levelsBelow, child.levels)
         }
+
         let node = YAMLNode(content: content(children), position: position)
         return Tree(root: node, nodes: nodes, levels: levelsBelow + 1, bytes: bytes)
     }
@@ -122,7 +125,8 @@ final class YAMLParser {
         }
     }
 
-    /// A tag overrides the quotes. As in go-yaml, a tag that names no type of JSON makes a string.
+    /// Interprets a scalar that has a tag. The tag overrides the quotes. As in go-yaml, a tag that names no type of
+    /// JSON makes a string.
     private static func content(
         of text: String, tag: String, at position: YAMLNode.Position
     ) throws(YAMLNode.SyntaxError) -> YAMLNode.Content {
@@ -146,7 +150,7 @@ final class YAMLParser {
         }
     }
 
-    /// The place of libyaml's error. For a character that YAML forbids, libyaml has only an offset.
+    /// The position of libyaml's error. For a character that YAML forbids, libyaml has only an offset.
     private var problemPosition: YAMLNode.Position {
         guard parser.pointee.error == YAML_READER_ERROR else { return Self.position(parser.pointee.problem_mark) }
         let before = input.prefix(parser.pointee.problem_offset)

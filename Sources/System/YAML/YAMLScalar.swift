@@ -16,6 +16,7 @@ package enum YAMLScalar: Sendable, Equatable {
             self = .string(text)
             return
         }
+
         switch text {
         case "", "~", "null", "Null", "NULL": self = .null
         case "y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON": self = .bool(true)
@@ -40,8 +41,10 @@ package enum YAMLScalar: Sendable, Equatable {
 
     private static func number(_ text: String) -> YAMLScalar? {
         guard let first = text.utf8.first, "+-.0123456789".utf8.contains(first) else { return nil }
+
         let bare = String(decoding: text.utf8.filter { $0 != UInt8(ascii: "_") }, as: UTF8.self)
         if let value = integer(bare) { return .integer(value) }
+
         // `Double` alone would also accept `0x1p3` and `-inf`.
         guard bare.utf8.allSatisfy({ "+-.0123456789eE".utf8.contains($0) }), !text.hasPrefix("._"),
             let value = Double(bare), value.isFinite
@@ -57,17 +60,20 @@ package enum YAMLScalar: Sendable, Equatable {
             radix = base
             digits = digits.dropFirst(2)
         }
+
         guard digits.first?.isHexDigit == true else { return nil }
         if sign.isEmpty { return UInt64(digits, radix: radix).map { Int128($0) } }
         return Int64(sign + digits, radix: radix).map { Int128($0) }
     }
 
-    /// Go prints the shortest digits, with an exponent from a million on.
+    /// Formats a float as Go does: with the fewest digits, and with an exponent from a million on.
     private static func name(of value: Float) -> String {
         guard value.isFinite else { return value.isNaN ? ".nan" : value < 0 ? "-.inf" : ".inf" }
+
         let text = "\(value)"
         guard !text.contains("e") else { return text }
         guard abs(value) >= 1e6 else { return text.hasSuffix(".0") ? String(text.dropLast(2)) : text }
+
         var digits = text.filter(\.isNumber)
         while digits.last == "0" { digits.removeLast() }
         let exponent = text.prefix { $0 != "." }.count(where: \.isNumber) - 1

@@ -48,9 +48,11 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
     /// True from the time when the unsent bytes reach the high-water mark until they fall below the low-water mark.
     var isFull = false
     package internal(set) var isReceivingPaused = false
+    /// True while received messages are being passed to the handler, which may pause and resume meanwhile.
     var isDelivering = false
     /// The bytes that arrived during a pause. Their flow-control window is returned by `resumeReceiving`.
     var unreturnedWindowBytes = 0
+
     // Response headers and trailers.
     var httpStatus = 0
     var grpcStatus = -1

@@ -29,6 +29,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     /// True if the application has received a complete message.
     var messageComplete = false
     package internal(set) var isReceivingPaused = false
+    /// True while received messages are being passed to the handler, which may pause and resume meanwhile.
     var isDelivering = false
     /// The bytes that arrived during a pause. Their flow-control window is returned by `resumeReceiving`.
     var unreturnedWindowBytes = 0
@@ -39,7 +40,9 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         didSet { server?.keptBytes += keptBytes - oldValue }
     }
 
-    // The state of the response.
+    // The state of the response. Its transmission and its outcome advance independently: a call can finish before its
+    // headers are submitted, while they are queued, or after data has been sent.
+    /// True if the response's headers have been handed to nghttp2.
     var headersSubmitted = false
     /// True if a part of the response has been passed to the socket.
     var responseBegan = false

@@ -12,10 +12,12 @@ extension AccessReport {
         hasOwnAuthority = configuration.pki != nil
         renewalFault = configuration.pki?.faults.current ?? ""
         endingClients = clients.current().filter { $0.endsSoon(now: now) }
+
         givenPeerURLs = configuration.givenPeerURLs
-        // A link that uses a lent connection keeps the URL of its last attempt, which may be one of long ago.
+        // A link that uses a lent connection keeps the URL of its last attempt, which may be outdated.
         dialledURLs = peers.statuses().filter { $0.isConnected && $0.urls.contains($0.url) }.map(\.url)
         borrowers = peers.borrowers().map(\.description)
+
         let advertised = configuration.initialAdvertisePeerURLs + configuration.advertiseClientURLs
         foreignURLs = advertised.filter(\.isForeign).map(\.description)
     }
@@ -24,18 +26,21 @@ extension AccessReport {
 extension ServerURL {
     /// True if this host lacks the URL's address. False for a name, whose lookup could take long.
     ///
-    /// It tries to bind a socket, because the unit forbids the netlink socket that lists addresses.
+    /// It tries to bind a socket, because the systemd unit forbids the netlink socket that lists addresses.
     var isForeign: Bool {
         guard let host, let address = try? SocketAddress(ipAddress: host, port: 0) else { return false }
+
         let descriptor = socket(address.protocol.rawValue, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
+
         return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) != 0 && errno == EADDRNOTAVAIL }
     }
 }
 
 extension ServerConfiguration {
-    /// The TCP URLs at which a caller gets to the keys without a certificate or a password. Users do not bind peers.
+    /// The TCP URLs at which a caller can reach the keys without a certificate or a password. Users protect only the
+    /// client URLs, because peers do not log in.
     func openURLs(hasUsers: Bool) -> [String] {
         let clientURLs = hasUsers ? [] : listenClientURLs + (servesJSON ? listenClientHTTPURLs : [])
         let ofClients = clientURLs.filter { !$0.isSecure || trustedCAFile.isEmpty }

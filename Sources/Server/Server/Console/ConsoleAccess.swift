@@ -44,6 +44,7 @@ extension Viewer {
                 scope = try authorizer.readableRanges(of: caller).map { KeyScope($0.map(KeyScope.Span.init)) }
             } catch { throw .auth(error) }
         }
+
         let isCorrupt = applied.isCorrupt.load(ordering: .relaxed)
         self.init(
             name: name, isAdministrator: scope == nil,

@@ -69,6 +69,7 @@ final class ConsoleSource: MonitoredMember {
         report.peerPortGap = peerPortGap?.rawValue ?? ""
         (report.time, report.startTime) = (wallTime, startTime)
         report.uptimeSeconds = Double((NIODeadline.now() - start).nanoseconds) / 1e9
+
         let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
         report.leader = leader == .none ? "" : leader.description
         report.isRecovering = status.raft.isRecovering.load(ordering: .relaxed)
@@ -80,22 +81,27 @@ final class ConsoleSource: MonitoredMember {
         report.alarms = ActiveAlarms(stateMachine: stateMachine, disks: status.disks).current.map {
             AlarmReport(member: $0.member.description, kind: $0.kind.name)
         }
+
         report.store = StoreReport(stateMachine.store, quotaBytes: quotaBytes)
         report.store.compactionTime = Double(metrics.lastCompactionSeconds.load(ordering: .relaxed))
         let leases = stateMachine.lessor.counters
         (report.store.leases, report.store.leasedKeys) = (leases.leases, leases.attachedKeys)
+
         report.disk.isFull = status.disks.isFull
         let busySince = status.disks.logBusySince.load(ordering: .relaxed)
         if busySince > 0 { report.disk.busySeconds = (Double(SystemClock().now()) - Double(busySince)) / 1e9 }
+
         report.backupIntervalSeconds = metrics.backups.intervalSeconds
         report.backupTime = Double(metrics.backups.lastSuccessSeconds)
         report.backupFailures = metrics.backups.failures.current
         report.backupChangesIntervalSeconds = metrics.backups.changesIntervalSeconds
         report.backupLagSeconds = metrics.backups.lagSeconds
         report.backups = metrics.backups.report
+
         (report.certificates, report.disk.freeBytes) = files.latest
         report.access = AccessReport(configuration, peers, metrics.clientCertificates, now: report.time)
         report.access.openURLs = configuration.openURLs(hasUsers: stateMachine.auth.isEnabled.load(ordering: .relaxed))
+
         let repairs = status.raft.peerRepairs.withLock { $0 }
         report.peerRepairs = peers.statuses().filter(\.isConnected).compactMap { peer in
             repairs[peer.member].map { PeerRepair(member: peer.member.description, receivedBytes: $0) }
@@ -109,6 +115,7 @@ final class ConsoleSource: MonitoredMember {
     func takeLoopFigures(on loop: any EventLoop) -> EventLoopFuture<[LoopFigures]> {
         gather(on: loop) { client in
             guard var figures = client.activity?.take() else { return [] }
+
             let watches = client.watches.counters
             (figures.watchers, figures.slowWatchers) = (watches.watchers, watches.slowWatchers)
             (figures.pendingRevisions, figures.eventsSent) = (Int(watches.pendingRevisions), Int(watches.eventsSent))
@@ -134,6 +141,7 @@ final class ConsoleSource: MonitoredMember {
         let bootstrap = stateMachine.bootstrap.load(ordering: .acquiring)
         cluster.bootstrap = bootstrap == 0 ? "" : bootstrap.hex()
         cluster.observer = stateMachine.identity.memberID.description
+
         cluster.members = stateMachine.published.withLock { $0.members }.map {
             var member = ObservedMember(
                 id: $0.id.description, name: $0.name, isLearner: $0.isLearner, peerURLs: $0.peerURLs,
@@ -141,6 +149,7 @@ final class ConsoleSource: MonitoredMember {
             (member.isStoreOnly, member.isContainer) = ($0.isStoreOnly, $0.role == .storeOnlyContainer)
             return member
         }
+
         // A member that waits for its first snapshot knows only its peers' IDs.
         if cluster.members.isEmpty {
             let ids = [cluster.observer] + peers.statuses().map { $0.member.description }

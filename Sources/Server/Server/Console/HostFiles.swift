@@ -39,6 +39,7 @@ final class HostFiles: Sendable {
             files.append(("peer-auto-tls", directory + "/fixtures/peer/cert.pem"))
         }
         certificates = files.filter { !$0.1.isEmpty }
+
         directories = [
             configuration.layout.snap, configuration.walDirectory.nonEmpty ?? configuration.layout.defaultLog,
         ]
@@ -55,8 +56,10 @@ final class HostFiles: Sendable {
             return true
         }
         guard isDue else { return loop.makeSucceededVoidFuture() }
+
         let done = loop.makePromise(of: Void.self)
         loop.scheduleTask(in: Self.patience) {}.futureResult.whenComplete { _ in done.succeed() }
+
         let job = MaintenanceJob { [self] _ in
             read()
             done.succeed()
@@ -74,6 +77,7 @@ final class HostFiles: Sendable {
             guard let end = flag.hasSuffix("ca-file") ? ends.max() : ends.min() else { continue }
             new.certificates.append(CertificateReport(flag: flag, endTime: Int(max(0, end))))
         }
+
         new.freeBytes = directories.compactMap { try? Int(clamping: SystemFileSystem().freeBytes($0)) }.min()
         state.withLock { $0 = new }
     }

@@ -30,10 +30,12 @@ struct Gateway {
         guard let method = MartletWire.RPCMethod(gatewayPath: path), let types = method.messageTypes,
             let called = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) })
         else { return reply.send(GatewayError.response(RPCStatus(.notFound, "Not Found"))) }
+
         let isWebSocket = request.asksForWebSocket
         guard request.method == "POST" || isWebSocket else {
             return reply.send(GatewayError.response(RPCStatus(.unimplemented, "Method Not Allowed")))
         }
+
         let answer = GatewayResponse(reply, type: types.response, isStream: called.kind != .unary)
         let call = LocalCall(
             called, to: dispatcher, eventLoop: reply.eventLoop, metadata: Self.metadata(request), connection: nil
@@ -41,10 +43,12 @@ struct Gateway {
         do throws(RPCStatus) {
             try call.serve(reply, from: request.connection, timeout: request.header("grpc-timeout"))
         } catch { return reply.send(GatewayError.response(error)) }
+
         func begin() {
             let input = reply.input ?? HTTPInput(whole: request.body)
             answer.begin(call, GatewayRequests(input, type: types.request, endsAtJunk: !isWebSocket))
         }
+
         guard isWebSocket else { return begin() }
         let hasToken = Self.subprotocols(request).first == Self.tokenSubprotocol
         reply.openWebSocket(subprotocol: hasToken ? Self.tokenSubprotocol : nil, then: begin)
@@ -57,6 +61,7 @@ struct Gateway {
             if field.name == "authorization" { return field }
             return field.name.hasPrefix(prefix) ? (String(field.name.dropFirst(prefix.count)), field.value) : nil
         }
+
         guard request.asksForWebSocket else { return metadata }
         let words = subprotocols(request)
         let offered = words.count == 2 && words[0] == tokenSubprotocol ? words[1] : nil

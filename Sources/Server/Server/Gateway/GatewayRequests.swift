@@ -18,14 +18,15 @@ final class GatewayRequests {
         self.endsAtJunk = endsAtJunk
     }
 
-    /// True if more text may arrive and count.
+    /// True if more messages may arrive.
     var isOpen: Bool { !input.isEnded && !hasJunk }
 
-    /// The next message in protobuf's encoding; nil if no whole one is left.
+    /// The next message in protobuf's encoding; nil if no complete message is buffered.
     func next() throws(RPCStatus) -> Bytes? {
         while !hasJunk, input.count > 0 {
             let whole = input.withUnreadBytes { framing.firstLength(in: $0) }
             guard let length = whole ?? (input.isEnded ? input.count : nil) else { return nil }
+
             var reader = JSONRequestReader(input.take(length), type: type)
             do throws(JSONError) {
                 guard let message = try reader.next() else { continue }

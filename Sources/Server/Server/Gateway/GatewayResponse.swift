@@ -4,8 +4,8 @@ import MartletTransport
 import MartletWire
 import NIOCore
 
-/// Writes the answer of one call as JSON, at the client's pace: a message for a unary call, a line for each message of a
-/// stream. Owner: the event loop.
+/// Writes the response of one call as JSON, at the client's pace: a message for a unary call, a line for each message
+/// of a stream. Owner: the event loop.
 final class GatewayResponse: HTTPResponseProducer {
     private static let headers = [
         (name: "content-type", value: "application/json"),
@@ -45,10 +45,12 @@ final class GatewayResponse: HTTPResponseProducer {
             call.cancel()
             return end(RPCStatus(.resourceExhausted, "request body too large"))
         }
+
         guard !hasBegun else { return call.deliver() }
         var first: Bytes?
         do throws(RPCStatus) { first = try requests.next() } catch { return end(error) }
         guard first != nil || !requests.isOpen else { return }
+
         hasBegun = true
         call.begin { [unowned call] () throws(RPCStatus) -> Bytes? in
             if let message = first.take() { return message }
@@ -57,7 +59,7 @@ final class GatewayResponse: HTTPResponseProducer {
         }
     }
 
-    /// Writes the available parts of the answer until the client's connection is full.
+    /// Writes the available parts of the response until the client's connection is full.
     func advance() {
         while reply.isWritable, let part = call?.next() {
             switch part {
@@ -72,16 +74,19 @@ final class GatewayResponse: HTTPResponseProducer {
             writer = JSONMessageWriter(type)
             if isStream { text += "{\"result\":".utf8 }
         }
+
         do throws(WireError) {
             try bytes.withUnsafeReadableBytes { (bytes) throws(WireError) in
                 try writer?.write(bytes, isLast: isLast, to: &text)
             }
         } catch { invariantFailed("a malformed internal response: \(error)") }
+
         if isLast {
             writer = nil
             if isStream { text += "}\n".utf8 }
         }
-        // The last part of a unary answer waits for the call's status. A small answer then gets a Content-Length.
+
+        // The last part of a unary response waits for the call's status. A small response then gets a Content-Length.
         if isStream ? isLast : !isLast { send() }
     }
 
@@ -89,6 +94,7 @@ final class GatewayResponse: HTTPResponseProducer {
     private func send() {
         let body = ByteBuffer(bytes: text)
         text.removeAll(keepingCapacity: true)
+
         if hasStarted { return reply.write(body) }
         hasStarted = true
         reply.start(HTTPResponse(status: 200, headers: Self.headers, body: body))
@@ -97,6 +103,7 @@ final class GatewayResponse: HTTPResponseProducer {
     private func end(_ status: RPCStatus) {
         call = nil
         requests.take()?.input.onArrival = nil
+
         if !hasStarted, !status.isOK {
             // A stream that fails before its first message gets an HTTP error status and one error line.
             var response = GatewayError.response(status)
@@ -106,6 +113,7 @@ final class GatewayResponse: HTTPResponseProducer {
         if !hasStarted, !isStream {
             return reply.send(HTTPResponse(status: 200, headers: Self.headers, body: ByteBuffer(bytes: text)))
         }
+
         if isStream, !status.isOK { text += GatewayError.line(status).utf8 }
         send()
         reply.end()

@@ -5,7 +5,7 @@ final class ClientEndpoints: HTTPResponder {
     private let access: HTTPAccess
     /// Nil if `--enable-grpc-gateway` is false.
     private let gateway: Gateway?
-    /// Answers requests for paths outside the gateway.
+    /// Serves requests for paths outside the gateway.
     private let endpoints: HTTPEndpoints
     /// Nil unless the cluster has a CA of its own.
     private let issuing: IssuingEndpoints?
@@ -23,7 +23,8 @@ final class ClientEndpoints: HTTPResponder {
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         guard access.admits(request, reply) else { return }
         if let response = issuing?.response(to: request) { return reply.send(response) }
-        // OPTIONS gets the same answer on every path, so it bypasses the gateway.
+
+        // OPTIONS gets the same response on every path, so it bypasses the gateway.
         if let gateway, request.method != "OPTIONS", let path = Gateway.path(request.path) {
             return gateway.respond(to: request, at: path, reply)
         }

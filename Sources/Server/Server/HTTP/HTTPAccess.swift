@@ -11,17 +11,19 @@ struct HTTPAccess {
         hosts = configuration.allowedHosts
     }
 
-    /// Sends an error and returns false if the request is not allowed. Otherwise prepares the answer's CORS headers.
+    /// Sends an error and returns false if the request is not allowed. Otherwise prepares the response's CORS headers.
     func admits(_ request: HTTPRequest, _ reply: HTTPReply) -> Bool {
         if !request.connection.isSecure, !Self.isListed(request.hostName, in: hosts) {
             let text = "this member is not served under the host name of the request: see --host-whitelist\n"
             reply.send(HTTPResponse(status: 421, text: text))
             return false
         }
+
         if let text = refusal(ofOtherSite: request) {
             reply.send(HTTPResponse(status: 403, text: text + " only if --cors names its origin\n"))
             return false
         }
+
         let origin = Self.isListed("*", in: origins) ? "*" : request.header("origin") ?? ""
         guard Self.isListed(origin, in: origins) else { return true }
         reply.commonHeaders = [
@@ -32,11 +34,13 @@ struct HTTPAccess {
         return true
     }
 
-    /// The beginning of the reason why a page of another site may not make this request; nil if it may.
+    /// Returns nil unless the request comes from a page of another site that may not make it. Otherwise returns the
+    /// first half of the error message, which `admits` completes.
     private func refusal(ofOtherSite request: HTTPRequest) -> String? {
         guard let origin = request.header("origin"), request.isCrossOrigin, !origins.contains(origin) else {
             return nil
         }
+
         // A browser presents client certificates and cookies even when another site makes the request.
         if request.connection.peerIdentity != nil { return "a web site may use a client certificate" }
         guard request.asksForWebSocket else { return nil }

@@ -36,8 +36,9 @@ final class HTTPEndpoints: HTTPResponder {
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         // HAProxy's default health check is `OPTIONS /`. Like etcd, accepts it on every path.
         if request.method == "OPTIONS" { return reply.send(HTTPResponse(status: 200)) }
-        // Like etcd, answers every method.
+        // As in etcd, the metrics are served for every HTTP method.
         if request.path == "/metrics" { return sendMetrics(reply) }
+
         guard let respond = endpoint(request.path) else {
             return reply.send(HTTPResponse(status: 404, text: "404 page not found\n"))
         }
@@ -46,10 +47,11 @@ final class HTTPEndpoints: HTTPResponder {
             refusal.headers.append((name: "allow", value: "GET"))
             return reply.send(refusal)
         }
+
         respond(HTTPQuery(request.query), reply)
     }
 
-    /// The function that answers GET on a path; nil for an unknown path.
+    /// The function that serves GET on a path; nil for an unknown path.
     private func endpoint(_ path: String) -> ((HTTPQuery, HTTPReply) -> Void)? {
         switch path {
         case "/version": return { _, reply in reply.send(self.version()) }
@@ -76,10 +78,12 @@ final class HTTPEndpoints: HTTPResponder {
         return HTTPResponse(status: 200, contentType: "application/json", text: json.text)
     }
 
-    /// Answers `/debug/vars` with the state of Raft. The command line is left out, because it can contain a password.
+    /// Responds to `/debug/vars` with the state of Raft. The command line is left out, because it can contain a
+    /// password.
     private func variables() -> HTTPResponse {
         let leader = MemberID(raft.leader.load(ordering: .relaxed))
         let matches = leader == member ? raft.matchIndexes.withLock { $0 } : [:]
+
         var json = JSONText()
         json.object { json in
             json.field("file_descriptor_limit", DescriptorLimit.current)
@@ -110,9 +114,10 @@ final class HTTPEndpoints: HTTPResponder {
         }
     }
 
-    /// Answers `/health` with JSON. An active alarm makes the member unhealthy, unless the query excludes it.
+    /// Responds to `/health` with JSON. An active alarm makes the member unhealthy, unless the query excludes it.
     private func health(_ query: HTTPQuery, _ reply: HTTPReply) {
         if applied.isJoining { return sendHealth(ProbeCheck.joining, reply) }
+
         let excluded = query.values("exclude")
         // An alarm about another member's data or disk does not count, because this member can still serve.
         let counting = alarms.current.filter { alarm in
@@ -125,6 +130,7 @@ final class HTTPEndpoints: HTTPResponder {
         if let alarm = counting.first(where: { !excluded.contains($0.kind.name) }) {
             return sendHealth("ALARM \(alarm.kind.name)", reply)
         }
+
         if raft.leader.load(ordering: .relaxed) == 0, !query.isTrue("serializable") {
             return sendHealth("RAFT NO LEADER", reply)
         }
@@ -140,7 +146,7 @@ final class HTTPEndpoints: HTTPResponder {
                 status: reason == nil ? 200 : 503, contentType: "application/json", text: Self.healthText(reason)))
     }
 
-    /// The body of an answer to `/health`.
+    /// The body of a response to `/health`.
     ///
     /// - Parameter reason: why the member is unhealthy; nil if it is healthy.
     static func healthText(_ reason: String?) -> String {
@@ -152,33 +158,40 @@ final class HTTPEndpoints: HTTPResponder {
         return json.text
     }
 
-    /// Answers `/livez` and `/readyz` with the results of their checks. The path can select one check, and the query
-    /// can exclude some.
+    /// Responds to `/livez` and `/readyz` with the results of their checks. The path can select one check, and the
+    /// query can exclude some.
     private func probe(_ kind: String, only: String?, _ query: HTTPQuery, _ reply: HTTPReply) {
         let excluded = query.values("exclude")
         var names = only.map { [$0] } ?? ProbeCheck.names[kind] ?? []
         names.removeAll { excluded.contains($0) }
+
         let isUnready = applied.isJoining && kind == "readyz"
         let needsRound = names.contains("linearizable_read") && !isUnready
+
         let finish: (RequestError?) -> Void = { [self] error in
             var lines = ""
             var notice = ""
             var failed = isUnready
             if isUnready { lines += "[-]joining failed: \(ProbeCheck.joining)\n" }
-            // Heartbeats alone confirm a read. The check stands for a working quorum, so excluding it excludes this too.
+
+            // A linearizable read succeeds on heartbeats alone, even if no entry reaches a majority. Stalled
+            // replication therefore counts as a part of `linearizable_read`, and is excluded with it.
             if needsRound, only == nil, raft.isCommitStalled.load(ordering: .relaxed) {
                 failed = true
                 lines += "[-]replication failed: \(RaftStatus.commitStallText)\n"
             }
+
             for name in names {
                 let reason = ProbeCheck.failure(of: name, applied, linearization: error)
                 failed = failed || reason != nil
                 metrics.healthChecks.note(kind: kind, name: name, isGood: reason == nil)
                 lines += reason.map { "[-]\(name) failed: \($0)\n" } ?? "[+]\(name) ok\n"
             }
+
             // A full disk is not a failure. A failed probe would restart the member or cut off its clients. Either
             // would prevent the compactions that free space.
             if kind == "readyz", only == nil, disks.isFull { notice = ProbeCheck.diskFull }
+
             let verdict = only.map { "\(kind)/\($0)" } ?? kind
             if failed {
                 reply.send(HTTPResponse(status: 503, text: lines + "\(verdict) check failed\n"))
@@ -186,6 +199,7 @@ final class HTTPEndpoints: HTTPResponder {
                 reply.send(HTTPResponse(status: 200, text: notice + (query.has("verbose") ? lines + "ok\n" : "ok\n")))
             }
         }
+
         if needsRound { requests.linearize(then: finish) } else { finish(nil) }
     }
 }

@@ -9,10 +9,10 @@ import Synchronization
 
 /// Makes join tokens and client certificates for the administrator. Owner: the event loop.
 ///
-/// - `POST /martlet/token?seconds=N&replace=ID` answers with a token. `replace` is optional, and hexadecimal.
+/// - `POST /martlet/token?seconds=N&replace=ID` responds with a token. `replace` is optional, and hexadecimal.
 ///   With `&role=store-only`, and for the successor of a store-only member, the token is for such a member.
-/// - `POST /martlet/certificate?seconds=N&name=NAME&key=KEY` answers with a certificate, an empty line and the root. The
-///   public key is in DER form and Base64 for URLs.
+/// - `POST /martlet/certificate?seconds=N&name=NAME&key=KEY` responds with a certificate, an empty line and the root.
+///   The public key is in DER form and Base64 for URLs.
 struct IssuingEndpoints {
     private static let secondsMax: Int64 = 100 * 365 * 86_400
 
@@ -24,6 +24,7 @@ struct IssuingEndpoints {
     func response(to request: HTTPRequest) -> HTTPResponse? {
         let isToken = request.path == "/martlet/token"
         guard isToken || request.path == "/martlet/certificate" else { return nil }
+
         guard (request.connection.peerIdentity as? PeerCertificate)?.commonName == MemberPKI.administrator else {
             return Self.refusal(
                 403,
@@ -31,16 +32,19 @@ struct IssuingEndpoints {
                     + "https endpoint, and give --cacert, --cert and --key")
         }
         guard request.method == "POST" else { return Self.refusal(405, "the method must be POST") }
+
         func parameter(_ name: String) -> String? {
             request.query.split(separator: "&").first { $0.hasPrefix(name + "=") }
                 .map { String($0.dropFirst(name.count + 1)) }
         }
+
         guard let seconds = Int64(parameter("seconds") ?? ""), (1...Self.secondsMax).contains(seconds) else {
             return Self.refusal(400, "the time to live must be between a second and 100 years")
         }
         guard MemberPKI.exists(pki.authorityKey) else {
             return Self.refusal(503, "this member does not have the CA's key yet: name a voter in --endpoints")
         }
+
         do throws(TLSError) {
             if isToken { return try token(seconds: seconds, replacing: parameter("replace"), role: parameter("role")) }
             return try certificate(seconds: seconds, name: parameter("name") ?? "", key: parameter("key") ?? "")
@@ -49,6 +53,7 @@ struct IssuingEndpoints {
 
     private func token(seconds: Int64, replacing: String?, role: String?) throws(TLSError) -> HTTPResponse {
         guard role == nil || role == "store-only" else { return Self.refusal(400, "the role can only be store-only") }
+
         let table = stateMachine.published.withLock { $0.table }
         let replaced = MemberID(UInt64(replacing ?? "", radix: 16) ?? 0)
         if replacing != nil, table[replaced] == nil { return Self.refusal(400, "member not found") }
@@ -57,6 +62,7 @@ struct IssuingEndpoints {
             return Self.refusal(
                 400, "the only voter cannot be replaced: add a second member with `martletctl token create` first")
         }
+
         let token = JoinToken.make(
             urls: urls, root: try PeerCertificate(file: pki.peerRoot), expiry: MemberPKI.now + seconds,
             replaced: replaced, bootstrap: stateMachine.bootstrap.load(ordering: .acquiring),
@@ -71,9 +77,11 @@ struct IssuingEndpoints {
         else {
             return Self.refusal(400, "a certificate needs a public key, and a name that is not the administrator's")
         }
+
         let issued = try pki.sign(.client, name: name, publicKey: key, until: MemberPKI.now + seconds)
         logger.info(
             "issued a certificate", metadata: ["name": "\(name)", "serial": "\(issued.certificate.serialText)"])
+
         let text = issued.certificatePEM + [UInt8(ascii: "\n")] + (try SecretFile.read(pki.root))
         return HTTPResponse(status: 200, text: String(decoding: text, as: UTF8.self))
     }

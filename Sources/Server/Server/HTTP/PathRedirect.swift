@@ -1,18 +1,22 @@
 import MartletTransport
 
 /// Redirects a path that has empty segments or dots, as from an endpoint that ends with a slash. Such a path is not
-/// served, because a proxy in front may have judged it as another one. Source: Go's `ServeMux`, which etcd uses.
+/// served, because a reverse proxy may have applied the access rules of another path to it. Source: Go's `ServeMux`,
+/// which etcd uses.
 enum PathRedirect {
-    /// Returns nil for a clean path. OPTIONS has the same answer on every path.
+    /// Returns nil for a clean path. OPTIONS has the same response on every path.
     static func response(to request: HTTPRequest) -> HTTPResponse? {
         guard request.path.hasPrefix("/"), request.method != "OPTIONS" else { return nil }
+
         var segments: [Substring] = []
         for segment in request.path.split(separator: "/") where segment != "." {
             if segment == ".." { _ = segments.popLast() } else { segments.append(segment) }
         }
+
         let clean =
             "/" + segments.joined(separator: "/") + (request.path.hasSuffix("/") && !segments.isEmpty ? "/" : "")
         guard clean != request.path else { return nil }
+
         // A browser reads `/\host` as the address of another site.
         let location = clean.unicodeScalars.map { $0 == "\\" ? "%5C" : $0 == "\t" ? "%09" : "\($0)" }.joined()
         let query = request.query.isEmpty ? "" : "?" + request.query

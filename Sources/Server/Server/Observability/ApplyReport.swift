@@ -27,9 +27,11 @@ struct ApplyReport {
     mutating func applied(_ items: [ApplyItem], count: Int, nanoseconds: UInt64) {
         metrics.applyDuration.observe(nanoseconds: nanoseconds)
         guard nanoseconds > slowNanoseconds else { return }
+
         metrics.slowApplies.add()
         let summary = RequestSummary.text(of: items)
         guard let omitted = throttle.admit(summary) else { return }
+
         var metadata: Logger.Metadata = [
             "took": .duration(nanoseconds), "expected-duration": .duration(slowNanoseconds), "request": "\(summary)",
             "requests-in-batch": .stringConvertible(count),
@@ -42,9 +44,11 @@ struct ApplyReport {
     mutating func swept(versions: Int, from start: UInt64, to end: UInt64, finished: Int64?) {
         metrics.compactionPause.observe(nanoseconds: end - start)
         metrics.compactedVersions.add(versions)
+
         let total = (start: sweep?.start ?? start, versions: (sweep?.versions ?? 0) + versions)
         sweep = finished == nil ? total : nil
         guard let finished else { return }
+
         metrics.compactionDuration.observe(nanoseconds: end - total.start)
         metrics.lastCompactionSeconds.store(Int(WallClock.nanoseconds() / 1_000_000_000), ordering: .relaxed)
         logger.info(
@@ -60,6 +64,7 @@ struct ApplyReport {
         for old in members where !current.contains(where: { $0.id == old.id }) {
             log("removed member", "removed-remote-peer-id", old)
         }
+
         for member in current {
             if let old = members.first(where: { $0.id == member.id }) {
                 if old.isLearner, !member.isLearner { log("promote member", "promoted-member-id", member) }

@@ -21,7 +21,7 @@ final class LoopDurations: Sendable {
         (.authRoleDelete, "AuthRoleDelete"), (.authRoleList, "AuthRoleList"),
     ]
 
-    /// By the method's raw value; nil for a method that is not measured.
+    /// The histograms of each method, indexed by its raw value; nil for a method that is not measured.
     private let requests: [Pair?]
     private let readOnlyTransactions = LoopDurations.requestPair()
     fileprivate let ranges: Pair = (Histogram(first: 0.0001, count: 20), Histogram(first: 0.0001, count: 20))
@@ -78,6 +78,7 @@ final class CallDurations: MetricsSection {
                 total.succeeded.add(part.succeeded)
             }
         }
+
         page.histograms(
             "etcd_server_request_duration_seconds", "Durations of requests, by type.",
             sum.requestsByType.flatMap { Self.series($0.pair, ",type=\"\($0.name)\"") })

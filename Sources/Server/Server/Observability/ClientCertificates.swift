@@ -4,15 +4,16 @@ import MartletTransportSecurity
 import NIOCore
 import Synchronization
 
-/// The ends of the certificates that clients have shown. A certificate lies on the client's disk, so the handshake is
-/// the only place where a member can see that it is about to end. Any thread.
+/// The expiry times of the certificates that clients have presented. A certificate is stored on the client's disk, so
+/// only the handshake tells a member that it is about to expire. Any thread.
 ///
-/// A client is a common name at an address, and its latest handshake counts. It is remembered while it has a connection,
-/// and for `memory` after that.
+/// A client is identified by its common name and its address, and its latest handshake counts. It is remembered while
+/// it has a connection, and for `memory` after that.
 final class ClientCertificates: MetricsSection {
-    /// Long enough for clients that connect once an hour, such as the timer for backups.
+    /// How long a disconnected client is remembered. This covers clients that connect once an hour, such as the timer
+    /// for backups.
     static let memory = TimeAmount.hours(2)
-    /// With more clients, the one whose certificate ends last is forgotten.
+    /// With more clients, the one whose certificate expires last is forgotten.
     static let clientsMax = 256
 
     struct Client: Hashable {
@@ -41,6 +42,7 @@ final class ClientCertificates: MetricsSection {
         sights.withLock { sights in
             sights[client] = LastUse(end: end, connections: (sights[client]?.connections ?? 0) + 1, seenAt: now)
             guard sights.count > Self.clientsMax else { return }
+
             Self.forget(&sights, now: now)
             if sights.count > Self.clientsMax, let last = sights.max(by: { $0.value.end < $1.value.end }) {
                 sights[last.key] = nil
@@ -55,7 +57,7 @@ final class ClientCertificates: MetricsSection {
         }
     }
 
-    /// The clients, in the order of their certificates' ends.
+    /// The remembered clients, the earliest expiry first.
     func current(now: NIODeadline = .now()) -> [ClientCertificateReport] {
         sights.withLock { sights in
             Self.forget(&sights, now: now)
@@ -82,7 +84,8 @@ final class ClientCertificates: MetricsSection {
         label.unicodeScalars.map { $0 == "\n" ? "\\n" : $0 == "\"" || $0 == "\\" ? "\\\($0)" : "\($0)" }.joined()
     }
 
-    /// Follows the TLS handler of one connection. Owner: its event loop.
+    /// Records the client certificate of one connection. It comes after the TLS handler in the pipeline. Owner: the
+    /// connection's event loop.
     private final class Observer: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
 
@@ -99,7 +102,7 @@ final class ClientCertificates: MetricsSection {
             context.fireUserInboundEventTriggered(event)
         }
 
-        /// A client that is locked out already must not vanish from the list.
+        /// Records a certificate that was rejected as expired, so that a client that is locked out stays in the list.
         func errorCaught(context: ChannelHandlerContext, error: any Error) {
             if let expired = (error as? TLSError)?.expired { note(expired.commonName, expired.notAfter, context) }
             context.fireErrorCaught(error)

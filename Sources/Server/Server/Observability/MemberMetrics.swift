@@ -23,6 +23,7 @@ struct MemberMetrics: MetricsSection {
         let leader = raft.leader.load(ordering: .relaxed)
         let appliedIndex = Int(applied.appliedIndex.load(ordering: .relaxed))
         let committed = Int(raft.commitIndex.load(ordering: .relaxed))
+
         page.gauge(
             "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", leader == 0 ? 0 : 1)
         page.gauge(
@@ -35,6 +36,7 @@ struct MemberMetrics: MetricsSection {
             raft.isRecovering.load(ordering: .relaxed) ? 1 : 0)
         page.addRepair(receivedBytes: nil)
         page.gauge("martlet_raft_quiescent", "Always 0: a cluster never pauses its heartbeats.", 0)
+
         page.counter("etcd_server_leader_changes_seen_total", "Leader changes seen.", metrics.leaderChanges.current)
         page.gauge("etcd_server_proposals_committed_total", "Consensus proposals committed.", committed)
         page.gauge("etcd_server_proposals_applied_total", "Consensus proposals applied.", appliedIndex)
@@ -44,15 +46,18 @@ struct MemberMetrics: MetricsSection {
         page.counter("etcd_server_proposals_failed_total", "Failed proposals seen.", metrics.proposalsFailed.current)
         page.gauge(
             "etcd_server_quota_backend_bytes", "Quota on live bytes.", Double(max(0, quotaBytes)))
+
         addVersions(to: &page)
         page.family(
             "etcd_server_id", "This member's identity, in the label.", "gauge", [("server_id=\"\(member)\"", 1)])
         page.gauge(
             "etcd_debugging_auth_revision", "The current revision of auth store.",
             Int(auth.revision.load(ordering: .relaxed)))
+
         addHealth(to: &page)
         page.counter("etcd_server_health_success", "Successful health checks.", metrics.healthSuccess.current)
         page.counter("etcd_server_health_failures", "Failed health checks.", metrics.healthFailures.current)
+
         page.histogram("etcd_disk_wal_fsync_duration_seconds", "Latencies of syncs of the log.", metrics.walFsync)
         page.histogram("etcd_disk_wal_write_duration_seconds", "Latencies of writes to the log.", metrics.walWrite)
         page.gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", metrics.walWriteBytes.current)
@@ -63,6 +68,7 @@ struct MemberMetrics: MetricsSection {
         page.counter(
             "etcd_server_slow_apply_total", "Batches of entries that took too long to apply.",
             metrics.slowApplies.current)
+
         page.counter(
             "etcd_server_read_indexes_failed_total", "Failed read indexes seen.", metrics.readIndexesFailed.current)
         page.counter(
@@ -71,12 +77,14 @@ struct MemberMetrics: MetricsSection {
         page.counter(
             "etcd_server_heartbeat_send_failures_total", "Heartbeats to other members that left late.",
             metrics.heartbeatSendFailures.current)
+
         page.counter(
             "etcd_server_learner_promote_successes", "Learners promoted while this member led.",
             metrics.learnerPromotions.current)
         page.family(
             "etcd_server_learner_promote_failures", "Refused promotions while this member led, by reason.", "counter",
             metrics.learnerPromotionFailures.current.map { ("Reason=\"\($0.label)\"", Double($0.count)) })
+
         page.counter(
             "martlet_log_dropped_lines_total", "Log lines lost because the sink was slow.",
             logQueue.droppedCount)
@@ -85,6 +93,7 @@ struct MemberMetrics: MetricsSection {
             "etcd_debugging_server_alarms",
             "Alarms for every member in cluster. 1 for 'server_id' label with current alarm.",
             "gauge", alarms.map { ("alarm_type=\"\($0.kind.name)\",server_id=\"\($0.member)\"", 1) })
+
         addLeases(to: &page)
         metrics.calls.add(to: &page)
     }
@@ -128,6 +137,7 @@ struct MemberMetrics: MetricsSection {
         page.counter("etcd_debugging_lease_renewed_total", "Renewed leases.", Int(lease.renewed))
         page.counter("etcd_debugging_server_lease_expired_total", "Expired leases.", Int(lease.expired))
         page.gauge("martlet_leases", "Leases that exist.", lease.leases)
+
         let name = "etcd_debugging_lease_ttl_total"
         page.header(name, "TTLs of granted leases in seconds.", "histogram")
         var total: UInt64 = 0

@@ -51,6 +51,7 @@ package final class Histogram: Sendable {
             let limit = MetricsPage.number(Double(bound) / unitNanoseconds)
             page.plain("\(name)_bucket{\(labels)\(separator)le=\"\(limit)\"}", Double(total))
         }
+
         total += counts[counts.count - 1].current
         let braces = labels.isEmpty ? "" : "{\(labels)}"
         page.plain("\(name)_bucket{\(labels)\(separator)le=\"+Inf\"}", Double(total))

@@ -53,6 +53,7 @@ final class MetricsCollector: Sendable {
                 store: stateMachine.store, operations: stateMachine.operations, disks: status.disks, metrics: metrics),
             PeerMetrics(member: member, network: peers, raft: status.raft), metrics.clientCertificates,
         ]
+
         transport = TransportMetrics(
             waitingBytes: status.writes.waitingBytes, isExtensive: configuration.metricsLevel == .extensive)
     }
@@ -102,6 +103,7 @@ final class MetricsCollector: Sendable {
         var counters = ServerCounters(methodCount: MartletWire.RPCMethod.table.count)
         var watch = WatchCounters()
         var clientBytes = 0
+
         if let sources {
             for server in sources.servers {
                 counters.add(await server.counters())
@@ -111,6 +113,7 @@ final class MetricsCollector: Sendable {
                 if let counters = try? await counters().get() { watch.add(counters) }
             }
         }
+
         var page = MetricsPage()
         for section in sections { section.add(to: &page) }
         addWatch(watch, to: &page)

@@ -15,6 +15,7 @@ struct PeerMetrics: MetricsSection {
         func family(_ name: String, _ help: String, _ kind: String, _ value: (PeerStatus) -> Double) {
             page.family(name, help, kind, peers.map { ("To=\"\($0.member)\"", value($0)) })
         }
+
         page.family(
             "etcd_network_known_peers", "The members that this one knows.", "gauge",
             ([own] + peers.map(\.member)).map { ("Local=\"\(own)\",Remote=\"\($0)\"", 1) })
@@ -24,6 +25,7 @@ struct PeerMetrics: MetricsSection {
         page.family(
             "etcd_network_disconnected_peers_total", "Connections to a member that broke.", "counter",
             peers.map { ("Local=\"\(own)\",Remote=\"\($0.member)\"", Double($0.failures)) })
+
         family("etcd_network_peer_sent_bytes_total", "Bytes sent to a member.", "counter") { Double($0.bytesSent) }
         family("etcd_network_peer_sent_failures_total", "Messages to a member that were dropped.", "counter") {
             Double($0.messagesDropped)
@@ -31,6 +33,7 @@ struct PeerMetrics: MetricsSection {
         page.family(
             "etcd_network_peer_received_bytes_total", "Bytes received from a member.", "counter",
             peers.map { ("From=\"\($0.member)\"", Double($0.bytesReceived)) })
+
         family("etcd_network_snapshot_send_success", "Snapshots sent to a member.", "counter") {
             Double($0.snapshotsSent)
         }
@@ -40,6 +43,7 @@ struct PeerMetrics: MetricsSection {
         family("etcd_network_snapshot_send_inflights_total", "Snapshots being sent to a member.", "gauge") {
             $0.snapshotBytesConsumed == nil ? 0 : 1
         }
+
         func received(_ name: String, _ help: String, _ value: (PeerStatus) -> UInt64) {
             page.family(
                 name, help, "counter", peers.map { ("From=\"\($0.member)\"", Double(value($0))) })
@@ -48,6 +52,7 @@ struct PeerMetrics: MetricsSection {
         received("etcd_network_snapshot_receive_failures", "Snapshots from a member that failed.") {
             $0.snapshotsReceiveFailed
         }
+
         page.family(
             "martlet_snapshot_chunks_total", "Chunks of snapshots made for a member, by how they were encoded.",
             "counter",
@@ -56,6 +61,7 @@ struct PeerMetrics: MetricsSection {
                     ("To=\"\(peer.member)\",encoding=\"\($0.0)\"", Double($0.1))
                 }
             })
+
         family("martlet_peer_queued_bytes", "Bytes that wait to be sent to a member.", "gauge") {
             Double($0.queuedBytes)
         }
@@ -76,6 +82,7 @@ struct PeerMetrics: MetricsSection {
                 sum += peer.roundTripCounts[place]
                 page.plain("\(name)_bucket{\(label),le=\"\(bound)\"}", Double(sum))
             }
+
             sum += peer.roundTripCounts[PeerStatus.roundTripBounds.count]
             page.plain("\(name)_bucket{\(label),le=\"+Inf\"}", Double(sum))
             page.plain("\(name)_sum{\(label)}", Double(peer.roundTripNanosecondsSum) / 1e9)

@@ -17,6 +17,7 @@ struct ProcessNumbers: MetricsSection {
         var addressSpace = rlimit()
         getrlimit(__rlimit_resource_t(RLIMIT_AS.rawValue), &addressSpace)
         numbers.virtualBytesMax = Double(addressSpace.rlim_cur)
+
         let pageBytes = sysconf(Int32(_SC_PAGESIZE))
         let ticks = Double(sysconf(Int32(_SC_CLK_TCK)))
         let memory = text(of: "/proc/self/statm").split(separator: " ").compactMap { Int($0) }
@@ -24,6 +25,7 @@ struct ProcessNumbers: MetricsSection {
             numbers.virtualBytes = memory[0] * pageBytes
             numbers.residentBytes = memory[1] * pageBytes
         }
+
         // The second field is the name in parentheses, which can contain spaces. So the fields are counted after it.
         let stat = text(of: "/proc/self/stat")
         if let end = stat.lastIndex(of: ")") {
@@ -35,10 +37,11 @@ struct ProcessNumbers: MetricsSection {
                 numbers.startSeconds = bootSeconds() + start / ticks
             }
         }
+
         if let directory = opendir("/proc/self/fd") {
             while readdir(directory) != nil { numbers.openDescriptors += 1 }
             closedir(directory)
-            // Does not count `.`, `..` and the directory's own descriptor.
+            // The entries `.` and `..`, and the directory's own descriptor, do not count.
             numbers.openDescriptors = max(0, numbers.openDescriptors - 3)
         }
         numbers.descriptorsMax = DescriptorLimit.current
@@ -57,6 +60,7 @@ struct ProcessNumbers: MetricsSection {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return "" }
         defer { close(descriptor) }
+
         // The files of /proc have no size, and one read may return only a part.
         var (text, part) = ([UInt8](), [UInt8](repeating: 0, count: 16 << 10))
         while true {

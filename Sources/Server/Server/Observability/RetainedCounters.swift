@@ -2,32 +2,33 @@ import Synchronization
 
 /// Keeps the counters and histograms of the metrics page from falling when the member restarts within its process.
 ///
-/// Many parts count for themselves, and a restart makes new parts. Whatever a sample has lost in the first page after
-/// the restart is added to it from then on. Any thread.
+/// Many components keep their own counters, and a restart creates new components. The amount by which a sample has
+/// dropped in the first page after the restart is added to that sample from then on. Any thread.
 final class RetainedCounters: Sendable {
     private struct State {
         var lastPage = MetricsPage()
         var isAfterRestart = false
-        /// By series.
+        /// The amount to add to each series.
         var offsets: [String: Double] = [:]
     }
 
     private let state = Mutex(State())
 
-    /// Nil unless the member repairs its store.
+    /// The progress of the store's repair; nil while no repair runs.
     let repair = Mutex<RepairProgress?>(nil)
 
     /// The page for scrapes while the member restarts: the last one, with the progress of a repair.
     var pageBetweenMembers: String {
         var progress = MetricsPage()
         progress.addRepair(receivedBytes: repair.withLock { $0?.receivedBytes })
+
         var page = state.withLock { $0.lastPage }
         page.families.removeAll { old in progress.families.contains { $0.name == old.name } }
         page.families += progress.families
         return page.text
     }
 
-    /// Says that the next page comes from new parts. Returns whether there are counts to continue.
+    /// Notes that the next page comes from a restarted member. Returns whether there are earlier counts to continue.
     func beginAnew() -> Bool {
         state.withLock { state in
             state.isAfterRestart = !state.lastPage.families.isEmpty
@@ -35,7 +36,7 @@ final class RetainedCounters: Sendable {
         }
     }
 
-    /// Returns the page with the counts from before the restarts.
+    /// Returns `page` with the counts from before the restarts added, and remembers the result.
     func continuing(_ page: MetricsPage) -> MetricsPage {
         state.withLock { state in
             if state.isAfterRestart {
@@ -45,6 +46,7 @@ final class RetainedCounters: Sendable {
                 }
                 state.isAfterRestart = false
             }
+
             state.lastPage = state.offsets.isEmpty ? page : Self.adding(state.offsets, to: page)
             return state.lastPage
         }

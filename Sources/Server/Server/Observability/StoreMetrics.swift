@@ -12,6 +12,7 @@ struct StoreMetrics: MetricsSection {
     func add(to page: inout MetricsPage) {
         let numbers = store.numbers()
         let sizes = store.backendSizes
+
         page.gauge("etcd_mvcc_db_total_size_in_bytes", "Disk space that the store's file takes.", sizes.fileBytes)
         page.gauge(
             "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the store's file that hold data.", sizes.inUseBytes)
@@ -22,6 +23,7 @@ struct StoreMetrics: MetricsSection {
         page.histogram(
             "etcd_mvcc_hash_rev_duration_seconds", "Durations of hashing the keys at a revision.",
             metrics.hashRevisionDuration)
+
         page.gauge("martlet_live_bytes", "Live bytes, as the quota counts them.", numbers.liveBytes)
         page.gauge("etcd_debugging_mvcc_keys_total", "Keys that exist.", numbers.keys)
         page.gauge("etcd_debugging_mvcc_current_revision", "The current revision.", Double(numbers.currentRevision))
@@ -33,12 +35,14 @@ struct StoreMetrics: MetricsSection {
         page.gauge("martlet_mvcc_versions", "Stored versions of keys.", numbers.versions)
         page.gauge("martlet_mvcc_tail_bytes", "Bytes of the newest revisions held in memory.", numbers.tailBytes)
         page.gauge("martlet_mvcc_unpersisted_bytes", "Bytes that wait to be persisted.", numbers.unpersistedBytes)
+
         page.gauge(
             "martlet_store_disk_full", "1 while the store's disk is full and writes that grow it are refused.",
             disks.isStoreFull.load(ordering: .relaxed) ? 1 : 0)
         page.gauge(
             "martlet_wal_disk_full", "1 while the log's disk is full and writes that grow it are refused.",
             disks.isLogFull.load(ordering: .relaxed) ? 1 : 0)
+
         page.counter(
             "etcd_mvcc_range_total", "Ranges seen by this member.",
             metrics.rangeTotal.current + operations.ranges.load(ordering: .relaxed))
@@ -54,12 +58,14 @@ struct StoreMetrics: MetricsSection {
         page.gauge(
             "etcd_debugging_mvcc_total_put_size_in_bytes", "Bytes of keys and values put.",
             operations.putBytes.load(ordering: .relaxed))
+
         page.counter(
             "martlet_store_scrubbed_records_total", "Stored records whose checksum was verified in the background.",
             metrics.scrubbedRecords.current)
         page.counter(
             "martlet_disk_damage_healed_total", "Damaged blocks of the store and segments of the log that were healed.",
             metrics.healedDamage.current)
+
         metrics.backups.add(to: &page)
         addUpkeep(to: &page)
     }

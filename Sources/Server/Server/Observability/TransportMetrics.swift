@@ -15,6 +15,7 @@ struct TransportMetrics {
             "etcd_network_client_grpc_received_bytes_total", "Bytes received from clients.",
             Int(transport.receivedBytes))
         page.counter("etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.", Int(transport.sentBytes))
+
         page.gauge(
             "martlet_client_connections", "Open client connections.",
             Int(transport.connectionsOpened) - Int(transport.connectionsClosed))
@@ -31,6 +32,7 @@ struct TransportMetrics {
         page.gauge(
             "martlet_client_waiting_write_bytes", "Bytes of writes that wait for room in the log.",
             waitingBytes.total.load(ordering: .relaxed))
+
         page.counter("martlet_http_requests_total", "Plain HTTP requests.", Int(transport.httpRequests))
         page.family(
             "etcd_server_client_requests_total", "Calls started, by the client's API version.", "counter",
@@ -39,6 +41,7 @@ struct TransportMetrics {
                     ("client_api_version=\"\(client.version)\",type=\"\($0.0)\"", Double($0.1))
                 }
             })
+
         addCalls(transport, to: &page)
         if isExtensive { addHandling(transport, to: &page) }
     }
@@ -48,6 +51,7 @@ struct TransportMetrics {
         var handled: [(labels: String, value: Double)] = []
         var received: [(labels: String, value: Double)] = []
         var sent: [(labels: String, value: Double)] = []
+
         for description in MartletWire.RPCMethod.table {
             let index = description.method.rawValue
             let labels = Self.labels(of: description)
@@ -59,6 +63,7 @@ struct TransportMetrics {
                 handled.append(("grpc_code=\"\(code.metricLabel)\",\(labels)", Double(count)))
             }
         }
+
         page.family("grpc_server_started_total", "Calls started on the server.", "counter", started)
         page.family("grpc_server_handled_total", "Calls completed on the server, by code.", "counter", handled)
         page.family("grpc_server_msg_received_total", "Messages received from clients.", "counter", received)
@@ -78,6 +83,7 @@ struct TransportMetrics {
                 let bound = bucket < bounds.count ? MetricsPage.number(bounds[bucket]) : "+Inf"
                 page.plain("grpc_server_handling_seconds_bucket{\(labels),le=\"\(bound)\"}", Double(total))
             }
+
             page.plain(
                 "grpc_server_handling_seconds_sum{\(labels)}", Double(transport.handlingNanoseconds[index]) / 1e9)
             page.plain("grpc_server_handling_seconds_count{\(labels)}", Double(total))

@@ -43,12 +43,14 @@ final class ApplyThread {
         logger = context.logger
         failStop = context.failStop
         self.onMembershipChange = onMembershipChange
+
         turn = ApplyTurn(
             stateMachine: stateMachine, quota: quota, sweepKeys: configuration.compactionStepKeys,
             sweepPauseNanoseconds: UInt64(configuration.compactionPauseSeconds * 1e9))
         report = ApplyReport(
             members: stateMachine.published.withLock { $0.members }, slowSeconds: configuration.slowApplySeconds,
             metrics: context.metrics, logger: logger)
+
         outcomes = Array(repeating: [], count: inboxes.loops.count)
         reads = Array(repeating: [], count: inboxes.loops.count)
         toldRevision = stateMachine.store.currentRevision
@@ -57,11 +59,13 @@ final class ApplyThread {
     /// Returns when the inbox is closed and everything in it is applied.
     func run() {
         if status.applied.isCorrupt.load(ordering: .relaxed) { logCorruption() }
+
         thread.adopt()
         inboxes.apply.admitGuests()
         inboxes.apply.serve(takeTurn)
     }
 
+    /// Applies a batch. Returns the latest time for the next turn.
     private func takeTurn(_ items: [ApplyItem]) -> UInt64 {
         store.claimWriteSide()
         let now = clock.now()
@@ -70,17 +74,20 @@ final class ApplyThread {
         } catch {
             failStop("applying after entry \(store.appliedIndex.rawValue)", error)
         }
+
         tellOwners()
         deliver()
         inboxes.changes.record(items, appliedTo: store)
+
         var end = now
         if !actions.answers.isEmpty {
             end = clock.now()
             report.applied(items, count: actions.answers.count, nanoseconds: end - now)
         }
+
         if actions.wakesReplica { inboxes.replica.runTurnOrWake() }
-        // A guest's turn with reads alone changes nothing that needs upkeep. A step of a sweep is short, and uses no
-        // disk.
+        // A guest that has only released reads skips the upkeep, because nothing has changed. Other guests can afford
+        // it: a step of a sweep is short, and uses no disk.
         if thread.isCurrent || actions.published != nil { nextUpkeep = maintainStore(now: end) }
         return nextUpkeep
     }
@@ -99,6 +106,7 @@ final class ApplyThread {
     private func tellOwners() {
         if let published = actions.published { publish(published) }
         for event in actions.replicaEvents { inboxes.tellReplica(event, wakesOwner: false) }
+
         guard !actions.membershipChanges.isEmpty else { return }
         report.membersChanged(to: stateMachine.published.withLock { $0.members })
         onMembershipChange()
@@ -127,9 +135,11 @@ final class ApplyThread {
                 outcomes[loop].append(answer)
             }
         }
+
         for read in actions.readable {
             if let loop = RequestID.loop(of: read, member: member), loop < reads.count { reads[loop].append(read) }
         }
+
         let isNew = exchange(&toldRevision, with: store.currentRevision) != toldRevision
         for (index, inbox) in inboxes.loops.enumerated() {
             guard !outcomes[index].isEmpty || !reads[index].isEmpty || isNew else { continue }
@@ -137,21 +147,24 @@ final class ApplyThread {
                 content.outcomes.append(contentsOf: outcomes[index])
                 content.reads.append(contentsOf: reads[index])
             }
+
             outcomes[index].removeAll(keepingCapacity: true)
             reads[index].removeAll(keepingCapacity: true)
         }
     }
 
-    /// Carries out the upkeep of the store. Returns the time of its next step.
+    /// Runs the upkeep of the store. Returns the time of its next step.
     private func maintainStore(now: UInt64) -> UInt64 {
         let upkeep = turn.maintainStore(now: now, view: view)
         status.applied.liveBytes.store(upkeep.liveBytes, ordering: .relaxed)
         status.applied.countedBytes.store(upkeep.countedBytes, ordering: .relaxed)
+
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
         if upkeep.wantsCommit || upkeep.wakesStore || FileAccessCheck.isStrict && actions.published != nil {
             inboxes.backendSignal.raise()
         }
+
         if upkeep.mustHashCompactions { hashCompactions() }
         if let versions = upkeep.sweptVersions {
             report.swept(versions: versions, from: now, to: clock.now(), finished: upkeep.sweptRevision)
@@ -159,6 +172,7 @@ final class ApplyThread {
         if let revision = upkeep.sweptRevision {
             for inbox in inboxes.loops { inbox.deliver { $0.sweptRevision = revision } }
         }
+
         return upkeep.hasMore ? 0 : now + upkeep.patienceNanoseconds
     }
 

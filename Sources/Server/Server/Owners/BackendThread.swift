@@ -24,6 +24,7 @@ final class BackendThread {
     private let clock = SystemClock()
     private let fileSystem = SystemFileSystem()
     private var turn: StoreTurn
+    /// The `Defragment` calls that wait for the running defragmentation.
     private var callers: [DefragmentRequest] = []
     /// The start of the defragmentation that `callers` wait for, in the clock's nanoseconds.
     private var defragmentStart: UInt64 = 0
@@ -37,6 +38,7 @@ final class BackendThread {
         dataDirectory = context.configuration.layout.snap
         logger = context.logger
         failStop = context.failStop
+
         // The apply thread wakes this one when a commit cannot wait for the next tick.
         turn = StoreTurn(
             store: context.stateMachine.store, writer: writer, lazyDelay: StoreTurn.lazyDelay,
@@ -50,12 +52,14 @@ final class BackendThread {
             inboxes.backendSignal.wait(milliseconds: turn.patienceMilliseconds(now: clock.now()))
             let wantsCommit = inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing)
             if wantsCommit || FileAccessCheck.isStrict { turn.hasten() }
+
             let view = self.view
             commit(view)
             if turn.takesCallers { takeCallers() }
             returnSpace(view)
             publish()
         }
+
         inboxes.defragment.close()
         for caller in callers + newCallers() { caller.respond(nil) }
     }
@@ -81,11 +85,13 @@ final class BackendThread {
     private func commit(_ view: StoreView) -> Bool {
         let start = clock.now()
         guard let commit = turn.nextCommit(view, now: start) else { return false }
+
         do throws(StoreError) {
             let index = try writer.persist(bytesMax: commit.bytesMax)
             let end = clock.now()
             metrics.backendCommit.observe(nanoseconds: end - start)
             turn.committed(commit, from: start, to: end, foundRoom: true)
+
             if let index { inboxes.tellReplica(.persisted(through: index)) }
             // A sweep waits for its compaction to be persisted.
             inboxes.apply.wake()
@@ -105,12 +111,14 @@ final class BackendThread {
     private func takeCallers() {
         callers = newCallers()
         guard !callers.isEmpty else { return }
+
         logger.info("starting defragment")
         disks.isDefragmenting.store(true, ordering: .relaxed)
         defragmentStart = clock.now()
         turn.startReturningSpace(now: defragmentStart)
     }
 
+    /// Runs the next slice of returning disk space, if one is due. After the last slice, responds to `callers`.
     private func returnSpace(_ view: StoreView) {
         let start = clock.now()
         guard var pass = turn.nextSlice(view, now: start) else { return }
@@ -119,13 +127,16 @@ final class BackendThread {
             return turn.sliceFoundNoRoom()
         }
         guard let result = turn.finishedSlice(pass, self.view, from: start, to: clock.now()) else { return }
-        // Publishes the disk's state first, because a caller may write as soon as it has its answer.
+
+        // Publishes the disk's state first, because a caller may write as soon as it has its response.
         publish()
         guard !callers.isEmpty else { return }
+
         let nanoseconds = clock.now() - defragmentStart
         metrics.defragmentDuration.observe(nanoseconds: nanoseconds)
         disks.isDefragmenting.store(false, ordering: .relaxed)
         if case .done = result { logger.info("finished defragment", metadata: ["took": .duration(nanoseconds)]) }
+
         for caller in callers { caller.respond(result) }
         callers = []
     }
@@ -135,6 +146,7 @@ final class BackendThread {
         store.measureBackend()
         disks.storeCapacityBytes.store(turn.capacityBytes, ordering: .relaxed)
         if disks.isStoreFull.exchange(turn.isFull, ordering: .relaxed) != turn.isFull { inboxes.tellOfDisk() }
+
         for note in turn.notes { logger.log(note) }
         turn.notes.removeAll()
     }

@@ -11,8 +11,9 @@ import Synchronization
 
 /// Looks for damage in a running member's files, while other copies are still good. `ScrubPacing` decides when.
 ///
-/// A pass verifies the store's records, compares the store on its device with the page cache, and verifies the log on its
-/// device. The member's memory still has what a damaged block or segment has lost, so that damage heals in place.
+/// A pass verifies the store's records, compares the store on its device with the page cache, and verifies the log on
+/// its device. The data of a damaged block or segment is still in memory, so the member repairs such damage while it
+/// runs.
 ///
 /// Owner: the maintenance thread.
 struct BackgroundCheck {
@@ -44,6 +45,7 @@ struct BackgroundCheck {
             case .storeFile(let offset): try compareStore(at: offset)
             case .log(let check): verifyLog(check)
             }
+
         phase = next ?? .records(after: nil)
         pacing.stepped(endsPass: next == nil, from: start, to: clock.now())
     }
@@ -54,8 +56,9 @@ struct BackgroundCheck {
             after: cursor, maxRecords: ScrubPacing.stepRecordsMax, maxBytes: ScrubPacing.stepBytesMax,
             verified: &verified)
         context.metrics.scrubbedRecords.add(verified)
+
         if let last { return .records(after: last) }
-        // The first pass only completes the start's verification, and leaves the disk to the returning clients.
+        // The first pass only completes the start's verification, and leaves the disk to the clients that reconnect.
         return pacing.isVerified ? .storeFile(offset: 0) : nil
     }
 
@@ -67,6 +70,7 @@ struct BackgroundCheck {
             if case .corrupted = error { throw error }
             context.logger.error("cannot check the store on its disk", metadata: ["error": "\(error)"])
         }
+
         if let offsets = step?.rewritten, let first = offsets.first {
             context.metrics.healedDamage.add(offsets.count)
             context.logger.error(
@@ -76,6 +80,7 @@ struct BackgroundCheck {
                     "blocks": .stringConvertible(offsets.count),
                 ])
         }
+
         if let next = step?.next { return .storeFile(offset: next) }
         let files = SystemFileSystem()
         return .log(LogCheck(in: context.configuration.directory.log, files, open: files.openOnDevice))

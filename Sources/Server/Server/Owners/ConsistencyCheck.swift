@@ -6,7 +6,7 @@ import MartletStateMachine
 import MartletSystemIO
 import Synchronization
 
-/// Carries out `StateComparison`: exchanges hashes of the state with every probe, logs differences, and raises the
+/// Runs `StateComparison`: exchanges hashes of the state with every probe, logs differences, and raises the
 /// alarm CORRUPT. Any thread.
 final class ConsistencyCheck: Sendable {
     private let stateMachine: StateMachine
@@ -38,6 +38,7 @@ final class ConsistencyCheck: Sendable {
         let findings = comparison.withLock { comparison in
             comparison.hear(hashes, from: member, at: stateMachine, isLeader: isLeader, now: now)
         }
+
         for suspect in findings.news { log(suspect) }
         for alarm in findings.alarms { alarms.propose(alarm) }
         if findings.news.contains(where: { $0.member == own && $0.isProven }) { repair.noteDifference() }
@@ -53,6 +54,7 @@ final class ConsistencyCheck: Sendable {
             ? "\(subject) differs from the others': it refuses its clients until it has repaired itself or is replaced"
             : "\(subject) differs from another's and no majority tells which is right: all that differ refuse their clients "
                 + "until the wrong ones are replaced"
+
         let remedy: String = remedies.text(rebuilding: stateMachine.published.withLock { $0.table[id] })
         logger.critical(
             "\(verdict). \(remedy)",

@@ -2,7 +2,7 @@ import CMartletPlatform
 import Glibc
 import MartletIOInterfaces
 
-/// Decides when to return freed memory to the system. The C library keeps it, so after a burst of large answers the
+/// Decides when to return freed memory to the system. The C library keeps it, so after a burst of large responses the
 /// process would stay at its largest size.
 ///
 /// A check compares the resident memory with the memory in use. It visits all free blocks of the heap, and allocations
@@ -54,12 +54,13 @@ struct HeapTrimPacing {
         } else {
             pause = outcome.isIdle ? Self.idlePause : Self.pauseMin
         }
+
         let rest = max(outcome.checkNanoseconds * Self.checkShare, outcome.trimNanoseconds * Self.trimShare)
         nextCheck = now + max(pause, rest)
     }
 }
 
-/// Carries out the checks and trims of `HeapTrimPacing`.
+/// Runs the checks and trims of `HeapTrimPacing`.
 struct Heap {
     /// The process counts as idle if it uses less CPU time than this between two checks.
     private static let idleMicroseconds = 2000
@@ -77,11 +78,13 @@ struct Heap {
     private static func check(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
         let before = anonymousBytes()
         guard before > HeapTrimPacing.slackBytesMin else { return HeapTrimPacing.Outcome(checkNanoseconds: 0) }
+
         let start = clock.now()
         let inUse = Int(martlet_heap_bytes_in_use())
         let end = clock.now()
         var outcome = HeapTrimPacing.Outcome(checkNanoseconds: end - start)
         guard inUse >= 0, HeapTrimPacing.isWorthwhile(residentBytes: before, inUseBytes: inUse) else { return outcome }
+
         _ = martlet_heap_trim()
         outcome.trimNanoseconds = clock.now() - end
         outcome.freedBytes = max(0, before - anonymousBytes())

@@ -8,14 +8,15 @@ import MartletSystemIO
 import MartletWriteAheadLog
 import Synchronization
 
-/// Runs `LogTurn`: publishes the state of the log's disk, measures syncs, and ends the process when the log can no longer
-/// be trusted.
+/// Runs `LogTurn`: publishes the state of the log's disk, measures syncs, and ends the process when the log can no
+/// longer be trusted.
 ///
 /// On a member without peers the replica thread writes the log itself, because no other member waits for heartbeats
 /// during a sync. That saves two wake-ups per write: 11 % more puts per second with one writer, and 13 % with 10
 /// connections of 100 calls. With its first peer the member gets a log thread, and keeps it.
 ///
-/// Owner: the replica thread, until it starts the log thread. Afterwards it uses only `thread` and the inboxes.
+/// Owner: the replica thread, until it starts the log thread. Afterwards the replica thread uses only `thread` and the
+/// inboxes.
 final class LogOwner {
     /// The threshold at which etcd warns of a slow sync.
     private static let slowSyncNanoseconds: UInt64 = 1_000_000_000
@@ -60,19 +61,22 @@ final class LogOwner {
     /// The time that the replica thread may sleep without an event; nil if the log has its own thread.
     var patienceNanoseconds: UInt64? { thread == nil ? turn.patienceNanoseconds : nil }
 
-    /// Writes the items, or hands them to the log thread. Returns the answers that the replica gets at once, if any.
+    /// Writes the items, or hands them to the log thread. Returns the events that the replica gets at once, if any.
     func take(_ items: [LogItem], hasPeers: Bool) -> [ReplicaEvent]? {
         if hasPeers, thread == nil {
             nonisolated(unsafe) let owner = self
             thread = WorkerThread.start("martlet-log") { owner.run() }
             inboxes.replica.admitGuests()
         }
+
         guard thread == nil else {
             for item in items { inboxes.hand(item, to: inboxes.log) }
             return nil
         }
+
         write(items)
-        // A joining member has no configuration and thus no peers yet, but it must answer the members that write to it.
+        // A joining member has no configuration and thus no peers yet, but it must respond to the members that write to
+        // it.
         if !actions.messages.isEmpty { peers.send(actions.messages) }
         if actions.events.isEmpty { maintainSegments() }
         return actions.events.isEmpty ? nil : actions.events
@@ -91,6 +95,7 @@ final class LogOwner {
     private func run() {
         FileAccessCheck.forbidOnThisThread()
         adopt()
+
         var items: [LogItem] = []
         while inboxes.log.takeAll(into: &items, waiting: turn.patienceNanoseconds) {
             write(items)
@@ -117,12 +122,13 @@ final class LogOwner {
         publish()
     }
 
-    /// Reserves and removes segments. Called after the results of `write` were handed on.
+    /// Reserves and removes segments. Called after the results of `write` were delivered.
     private func maintainSegments() {
         turn.damagedSegment = disks.damagedSegment.load(ordering: .relaxed)
         useDisk { () throws(WALError) in
             try turn.maintainSegments(now: clock.now(), into: &actions)
         }
+
         if turn.keepsDamagedSegment {
             inboxes.wantsCommit.store(true, ordering: .releasing)
             inboxes.backendSignal.raise()
@@ -141,6 +147,7 @@ final class LogOwner {
         if disks.logBusySince.load(ordering: .relaxed) == 0 {
             disks.logBusySince.store(clock.now(), ordering: .relaxed)
         }
+
         do throws(WALError) { try call() } catch { failStop("\(error)") }
         if !turn.isBehind { disks.logBusySince.store(0, ordering: .relaxed) }
     }
@@ -152,6 +159,7 @@ final class LogOwner {
     private func noteSync(nanoseconds: UInt64) {
         metrics.walFsync.observe(nanoseconds: nanoseconds)
         guard nanoseconds > Self.slowSyncNanoseconds else { return }
+
         logger.warning(
             "slow fdatasync",
             metadata: ["took": .duration(nanoseconds), "expected-duration": .duration(Self.slowSyncNanoseconds)])
@@ -160,8 +168,10 @@ final class LogOwner {
     private func publish() {
         metrics.walWriteBytes.add(Int(writer.bytesWritten - countedBytes))
         countedBytes = writer.bytesWritten
+
         let wasFull = disks.isLogFull.exchange(turn.isDiskFull, ordering: .relaxed)
         guard wasFull != turn.isDiskFull else { return }
+
         inboxes.tellOfDisk()
         if turn.isDiskFull {
             logger.error("the disk of the log is full: writes that grow the store are refused")

@@ -54,12 +54,13 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - wakesOwner: false if the item may wait for the next turn, or if the sender calls `runTurnOrWake` next.
-    ///   - bypassesLimit: the item answers a request of the owner, and its loss would stop the member. Such items may exceed
-    ///     the bound by a factor of two.
+    ///   - bypassesLimit: the item is the response to a request of the owner, and its loss would stop the member. Such
+    ///     items may exceed the bound by a factor of two.
     @discardableResult
     package func push(_ item: Item, wakesOwner: Bool = true, bypassesLimit: Bool = false) -> Bool {
         lock.lock()
         defer { unlockAndWakeIfDue() }
+
         guard items.count < (bypassesLimit ? 2 * itemsMax : itemsMax), !isClosed else { return false }
         items.append(item)
         if wakesOwner { due = 0 }
@@ -80,15 +81,18 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     package func runTurnOrWake() {
         lock.lock()
         defer { unlockAndWakeIfDue() }
+
         if items.isEmpty { return }
         guard admitsGuests, runner == .nobody, due > 0, items.count <= Self.guestItemsMax, let turn else {
             due = 0
             return
         }
+
         begin(.guest, &guestBatch)
         lock.unlock()
         let next = turn(guestBatch)
         guestBatch.removeAll(keepingCapacity: true)
+
         lock.lock()
         runner = .nobody
         due = min(due, next)
@@ -127,11 +131,13 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
         batch.removeAll(keepingCapacity: true)
         lock.lock()
         defer { lock.unlock() }
+
         runner = .nobody
         due = isClosed ? 0 : min(due, time)
         while runner == .guest || due > 0 {
             let now = martlet_monotonic_nanoseconds()
             if runner == .nobody, now >= due { break }
+
             // A guest wakes the owner at the end of its turn.
             sleepEnd = runner == .guest ? .max : due
             let nanoseconds = sleepEnd == .max ? .max : sleepEnd - now
@@ -141,6 +147,7 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
             lock.lock()
             martlet_store_release(word, Self.awake)
         }
+
         begin(.owner, &batch)
         return !(isClosed && batch.isEmpty)
     }

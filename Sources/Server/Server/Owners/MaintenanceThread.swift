@@ -32,6 +32,7 @@ final class MaintenanceThread {
             var check = BackgroundCheck(context, store: store, now: clock.now())
             var heap = Heap()
             var trimming = HeapTrimPacing(now: clock.now())
+
             while inbox.takeAll(into: &jobs, waiting: patience(check.pacing, trimming)) {
                 for job in jobs { try job.run(reader) }
                 if trimming.isDue(now: clock.now()) {

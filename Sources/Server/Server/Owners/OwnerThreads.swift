@@ -25,17 +25,20 @@ final class OwnerThreads: Sendable {
     init(_ context: MemberContext, core: MemberParts, peers: PeerNetwork, onMembershipChange: @escaping () -> Void) {
         inboxes = context.inboxes
         readers = context.readers
+
         for loop in inboxes.loops {
             loop.eventLoop.execute {
-                // A `WorkerThread` does this by itself.
+                // An event loop needs a stack for crash reports, which a `WorkerThread` reserves by itself.
                 martlet_reserve_fault_stack()
                 FileAccessCheck.forbidOnThisThread()
             }
         }
+
         log = LogOwner(context, writer: core.logWriter, peers: peers)
         backendThread = BackendThread(context, writer: core.backendWriter)
         nonisolated(unsafe) let backendThread = backendThread
         nonisolated(unsafe) let replicaThread = ReplicaThread(context, core: core, log: log, peers: peers)
+
         if core.replica.isRecovering || core.replica.isAcceptingLoss {
             let recovery = LogRecovery(
                 configuration: context.configuration, raft: context.status.raft, inboxes: inboxes,
@@ -46,6 +49,7 @@ final class OwnerThreads: Sendable {
                 Task { await search.run() }
             }
         }
+
         nonisolated(unsafe) let applyThread = ApplyThread(context, onMembershipChange: onMembershipChange)
         nonisolated(unsafe) let maintenanceThread = MaintenanceThread(context, store: core.store)
         apply = WorkerThread.start("martlet-apply") { applyThread.run() }
@@ -65,10 +69,12 @@ final class OwnerThreads: Sendable {
         replica.join()
         inboxes.log.close()
         log.join()
+
         guard let storeMilliseconds else {
             closeStore()
             return true
         }
+
         let closed = Latch()
         WorkerThread.start("martlet-close") { [self] in
             closeStore()

@@ -1,7 +1,7 @@
 import MartletMemberCore
 import MartletPrimitives
 
-/// The calls that one member makes at another (`PeerNetwork.call`).
+/// The calls that one member makes to another (`PeerNetwork.call`).
 enum PeerCallKind: Equatable {
     case leader(LeaderRequest)
     case storedHash(StoredHashCheck.Subject)
@@ -9,7 +9,7 @@ enum PeerCallKind: Equatable {
     case report
     /// Asks for a member's `BackupAnnouncement`.
     case backupAnnouncement
-    /// Asks for a snapshot that repairs the caller's store. The body is the lowest index that will do
+    /// Asks for a snapshot that repairs the caller's store. The body is the lowest acceptable index
     /// (`LeaderRequest.pack`).
     case repair
     /// Asks for the key of the cluster's CA, which only voters get.
@@ -18,7 +18,7 @@ enum PeerCallKind: Equatable {
     case members
     /// Asks a member to dial the caller at these URLs (`AddressChange`).
     case dialBack
-    /// Exchanges the members' standings (`IdentityMonitor`).
+    /// Exchanges what two members know of their cluster's identity (`IdentityMonitor`).
     case meet
     /// Asks a server for its `FollowedSettings`.
     case settings

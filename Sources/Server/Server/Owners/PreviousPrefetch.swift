@@ -35,12 +35,14 @@ final class PreviousPrefetch: Sendable {
 
     func prefetch(for entries: [Entry]) {
         guard store.keepPrevious, !entries.isEmpty else { return }
+
         if entries.count <= Self.checkedEntriesMax {
             memory.claim()
             var isCold = false
             for entry in entries { Self.forEachMissing(entry.payload, memory) { _ in isCold = true } }
             guard isCold else { return }
         }
+
         let begins = queue.withLock { queue in
             for entry in entries where queue.bytes < Self.waitingBytesMax {
                 queue.payloads.append(entry.payload)
@@ -58,6 +60,7 @@ final class PreviousPrefetch: Sendable {
                 return queue.payloads
             }
             if payloads.isEmpty { return }
+
             // A damaged record is not cached, so the read that needs it reports the damage.
             for payload in payloads { Self.forEachMissing(payload, reader) { _ = try? reader.fetch($0) } }
         }
@@ -74,6 +77,7 @@ final class PreviousPrefetch: Sendable {
                 _ = consume plan
             } catch { return }
         }
+
         payload.withUnsafeBytes { bytes in
             switch (try? InternalRaftRequestView(decoding: bytes))?.body {
             case .put(let bytes): if let put = try? PutRequestView(decoding: bytes) { visit(put.key) }

@@ -34,6 +34,7 @@ final class ReaderPool: Sendable {
         var isClosed = false
     }
 
+    /// The thread that takes the next job. It is chosen under the lock, and woken or started outside it.
     private enum Helper { case sleeper(Signal), new }
 
     private let name: String
@@ -66,6 +67,7 @@ final class ReaderPool: Sendable {
             state.jobs = []
             return (exchange(&state.sleepers, with: []), state.threadCount)
         }
+
         for sleeper in sleepers { sleeper.raise() }
         if threadCount > 0 { ended.wait(milliseconds: Self.closingMilliseconds) }
     }
@@ -88,6 +90,7 @@ final class ReaderPool: Sendable {
 
     private func run() {
         if let reader = makeReader() { serve(with: reader) }
+
         let isLast = state.withLock { state in
             state.threadCount -= 1
             return state.threadCount == 0
@@ -104,12 +107,14 @@ final class ReaderPool: Sendable {
                 guard !state.isClosed else { return false }
                 // Delivered with the lock held, because the event loops may be gone once `close` has returned.
                 if let job { job.inbox?.deliver { $0.finishedReads.append(job.id) } }
+
                 job = state.jobs.popFirst()
                 helper = takeHelper(&state)
                 if job == nil { state.sleepers.append(signal) }
                 return true
             }
             guard isOpen else { return }
+
             call(helper)
             guard let job else {
                 signal.wait()
@@ -124,7 +129,7 @@ final class ReaderPool: Sendable {
 struct ReaderPools: Sendable {
     let disk: ReaderPool
     let memory: ReaderPool
-    /// For `PreviousPrefetch`.
+    /// The pool that reads previous values ahead for `PreviousPrefetch`.
     let ahead: ReaderPool
 
     init(store: Store, failStop: FailStop) {
@@ -134,6 +139,7 @@ struct ReaderPools: Sendable {
                 return nil
             }
         }
+
         disk = ReaderPool(name: "martlet-read", threadsMax: 4, makeReader: makeReader)
         ahead = ReaderPool(name: "martlet-ahead", threadsMax: 1, makeReader: makeReader)
         memory = ReaderPool(name: "martlet-sort", threadsMax: 2) { store.makeMemoryReader(isBrief: false) }

@@ -13,7 +13,8 @@ import Synchronization
 /// for a client; waits for the log's disk only while there are no peers (see `LogOwner`). With peers a turn does no
 /// I/O, so the senders of events may run it as guests (`Mailbox`).
 final class ReplicaThread {
-    /// The number of entries that a guest applies. More are left to the apply thread, which then works during the next sync.
+    /// The number of entries that a guest applies. More are left to the apply thread, which then works during the next
+    /// sync.
     private static let guestEntriesMax = 8
 
     private let member: MemberID
@@ -38,6 +39,7 @@ final class ReplicaThread {
         context.status.raft.isRecovering.store(core.replica.isRecovering, ordering: .relaxed)
         context.status.raft.isAcceptingLoss.store(core.replica.isAcceptingLoss, ordering: .relaxed)
         context.status.raft.lastIndex.store(core.replica.lastIndex.rawValue, ordering: .relaxed)
+
         member = core.identity.memberID
         leadership = LeadershipLog(member: member)
         self.log = log
@@ -49,6 +51,7 @@ final class ReplicaThread {
         remedies = configuration.remedies
         logger = context.logger
         failStop = context.failStop
+
         var options = ReplicaTurn.Options()
         options.tickNanoseconds = UInt64(configuration.heartbeatMilliseconds) * 1_000_000
         options.electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
@@ -71,6 +74,7 @@ final class ReplicaThread {
         log.leave()
     }
 
+    /// Handles a batch of events. Returns the latest time for the next turn.
     private func takeTurn(_ events: [ReplicaEvent]) -> UInt64 {
         step(events)
         while let answers = log.take(actions.logItems, hasPeers: turn.hasPeers) { step(answers) }
@@ -80,16 +84,19 @@ final class ReplicaThread {
 
     private func step(_ events: [ReplicaEvent]) {
         turn.step(events, now: clock.now(), view: view, into: &actions)
+
         if status.raft.publish(actions.published) { metrics.leaderChanges.add() }
         if actions.published.refusesClients, status.applied.refuseClients() { inboxes.tellLoopsOfMember() }
         if let indexes = actions.matchIndexes {
             status.raft.recoveringPeers.withLock { $0 = actions.recoveringMembers }
             status.raft.matchIndexes.withLock { $0 = indexes }
         }
+
         if !actions.messages.isEmpty { peers.send(actions.messages) }
         for case .append(let batch) in actions.logItems { previous.prefetch(for: batch.entries) }
         if !actions.committed.isEmpty || !actions.reads.isEmpty { handToStateMachine() }
         if !actions.dropped.isEmpty || !actions.refusedReads.isEmpty { refuse() }
+
         for note in actions.notes { take(note) }
         guard let reason = actions.end else { return }
         guard reason.isLossOfLog else { failStop(reason.stopReason(remedies)) }
@@ -103,9 +110,11 @@ final class ReplicaThread {
         let isGuest =
             actions.committed.count <= Self.guestEntriesMax
             && actions.committed.allSatisfy { log.hasThread ? $0.isBrief : !$0.readsRecords }
+
         if !actions.committed.isEmpty {
             inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest)
         }
+
         for read in actions.reads {
             // Reads pile up while the apply thread waits for the disk.
             let isQueued = apply.push(.read(context: read.context, index: read.index), wakesOwner: !isGuest)

@@ -20,7 +20,7 @@ final class StoredHashCheck: Sendable {
 
     typealias Marks = [MemberID: MemberHashes]
 
-    /// The base timeout for other members' answers. Twice the duration of this member's own hash is added to it.
+    /// The base timeout for other members' responses. Twice the duration of this member's own hash is added to it.
     private static let timeout = TimeAmount.seconds(5)
     /// The limit of pending full scans of the store in this process, however many the peers request.
     private static let scansMax = 3
@@ -51,7 +51,8 @@ final class StoredHashCheck: Sendable {
     private var own: MemberID { stateMachine.identity.memberID }
     private var isStopping: Bool { inboxes.isStopping.load(ordering: .relaxed) }
 
-    /// Repeats the check while this object exists and this member leads, and raises the alarm CORRUPT for members that differ.
+    /// Repeats the check while this object exists and this member leads, and raises the alarm CORRUPT for members that
+    /// differ.
     func start(intervalSeconds: Double, raft: RaftStatus, alarms: AlarmProposals) {
         let interval = TimeAmount.milliseconds(max(1, Int64(intervalSeconds * 1000)))
         loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { [weak self, loop] task in
@@ -60,13 +61,15 @@ final class StoredHashCheck: Sendable {
                 task.cancel()
                 return loop.makeSucceededVoidFuture()
             }
+
             let isLeader = raft.leader.load(ordering: .relaxed) == own.rawValue
             guard isLeader, !isStopping else { return loop.makeSucceededVoidFuture() }
             return gather().map { self.report($0, to: alarms) }
         }
     }
 
-    /// Carries out `StartComparison`: begins a repair, ends the process, or calls `then`.
+    /// Compares this member's hashes with its peers' at the start. If `StartComparison` finds this member wrong, begins
+    /// a repair or stops the process. Otherwise calls `then`.
     func checkStart(
         _ failStop: FailStop, _ repair: RepairMonitor, since start: NIODeadline = .now(),
         then: @escaping @Sendable () -> Void
@@ -76,6 +79,7 @@ final class StoredHashCheck: Sendable {
             loop.scheduleTask(in: .milliseconds(5)) { self.checkStart(failStop, repair, since: start, then: then) }
             return
         }
+
         gather().whenSuccess { [self] marks in
             let finding = "\(own) found data inconsistency with peers at revision"
             switch judge(marks) {
@@ -86,12 +90,13 @@ final class StoredHashCheck: Sendable {
                 if repair.noteDifference() { return }
                 failStop("\(finding) \(suspect.first.rawValue)", remedy: .rebuild(nil))
             }
+
             logger.info("finished initial corruption check", metadata: Self.count(marks))
             if !isStopping { then() }
         }
     }
 
-    /// Compares once with the members that answer. `then` runs on an event loop.
+    /// Compares once with the members that respond. `then` runs on an event loop.
     func compare(then: @escaping @Sendable (StartComparison) -> Void) {
         gather().whenSuccess { [self] marks in then(judge(marks)) }
     }
@@ -101,13 +106,15 @@ final class StoredHashCheck: Sendable {
         return StartComparison(of: own, among: hashes.marks, voters: voters, copies: hashes.copies)
     }
 
-    /// Answers another member's call with encoded marks. The answer is empty if this member has no comparable hash.
+    /// Responds to another member's call with this member's encoded hashes. The response contains none if this member
+    /// has no comparable hash.
     static func respond(
         _ subject: Subject, _ body: Bytes, _ stateMachine: StateMachine, _ inboxes: Inboxes,
         reply: @escaping @Sendable (Bytes) -> Void
     ) {
         guard subject == .records else { return reply(compactionHashes(stateMachine).encoded) }
         guard let revisions = LeaderRequest.unpack(body), revisions.count == 2 else { return reply(Bytes()) }
+
         hashRecords(revision: revisions[0], inboxes) { hash in
             reply(MemberHashes(hash?.marks(ifCompactedAt: revisions[1]) ?? [], of: stateMachine).encoded)
         }
@@ -123,10 +130,12 @@ final class StoredHashCheck: Sendable {
     func gather() -> EventLoopFuture<Marks> {
         guard subject == .records else { return ask(Bytes(), Self.compactionHashes(stateMachine)) }
         guard peers.statuses().contains(where: \.isConnected) else { return loop.makeSucceededFuture([:]) }
+
         // Hashes this member's records first. That gives the other members time to apply the revision.
         let promise = loop.makePromise(of: KeyValueHash?.self)
         let start = NIODeadline.now()
         Self.hashRecords(revision: stateMachine.store.currentRevision, inboxes) { promise.succeed($0) }
+
         return promise.futureResult.flatMap { [self] hash in
             guard let hash else { return loop.makeSucceededFuture([:]) }
             return ask(
@@ -147,18 +156,21 @@ final class StoredHashCheck: Sendable {
             }
             return promise.futureResult
         }
+
         return EventLoopFuture.whenAllSucceed(answers, on: loop).map { [own] in
             Marks(uniqueKeysWithValues: $0 + [(own, ownMarks)])
         }
     }
 
-    /// Passes nil if the store lacks the revision, or the maintenance thread has too much work.
+    /// Hashes the records on the maintenance thread. Passes nil to `then` if the store lacks the revision, or the
+    /// maintenance thread has too much work.
     private static func hashRecords(
         revision: Int64, _ inboxes: Inboxes, then: @escaping @Sendable (KeyValueHash?) -> Void
     ) {
         let job = MaintenanceJob { reader throws(StoreError) in
             defer { scans.subtract(1, ordering: .relaxed) }
             if inboxes.isStopping.load(ordering: .relaxed) { return then(nil) }
+
             do throws(StoreError) { then(try reader.hashKV(revision: revision)) } catch {
                 switch error {
                 case .compacted, .futureRevision: then(nil)
@@ -166,6 +178,7 @@ final class StoredHashCheck: Sendable {
                 }
             }
         }
+
         if scans.add(1, ordering: .relaxed).newValue <= scansMax, inboxes.maintenance.push(job) { return }
         scans.subtract(1, ordering: .relaxed)
         then(nil)

@@ -13,7 +13,7 @@ package enum ProcessControl {
     private static let usageExitCode: Int32 = 2
 
     /// Ends the process with a reason, which is the last record of the log. Only a mistake in the command line is plain
-    /// text on a terminal. A blocked output delays the end by at most `outputMillisecondsMax`.
+    /// text on a terminal. A blocked output delays the exit by at most `outputMillisecondsMax`.
     ///
     /// - Parameter log: the queue of the log; nil before it exists.
     package static func stop(
@@ -34,6 +34,7 @@ package enum ProcessControl {
             if case .file(let path) = destination { martlet_add_fault_output(path) }
             if destination == .standardOutput { martlet_add_fault_output(nil) }
         }
+
         martlet_report_faults(ProductVersion.product, format == .json ? 1 : 0)
         reportViolation = { reason in
             logLast(reason, format, log)
@@ -44,7 +45,7 @@ package enum ProcessControl {
 
     private static func logLast(_ reason: String, _ format: ServerConfiguration.LogFormat, _ log: LogQueue?) {
         let record = LogLine(level: .critical, message: reason).record(format)
-        // The earlier records are written first, because they can explain the end.
+        // The earlier records are written first, because they can explain the exit.
         let isLogged = log?.closeAndWait(with: record, milliseconds: outputMillisecondsMax) == true
         if !isLogged || log?.writesToStandardError == false { writeToStandardError(record.text) }
     }
@@ -55,6 +56,7 @@ package enum ProcessControl {
         // log's thread writes to the same pipe.
         let written = Latch()
         let text = JoinToken.hidden(in: text)
+
         _ = WorkerThread.start("martlet-stderr") {
             text.withCString { text in _ = write(STDERR_FILENO, text, strlen(text)) }
             written.open()
@@ -78,9 +80,10 @@ package enum ProcessControl {
     }
 
     /// Ends the process by the signal, so that its parent sees the cause. The kernel ignores such signals for process
-    /// 1, which ends with exit code 0 instead. Source: docs/internals/etcd-behaviour.md, section 7.
+    /// 1, which exits with code 0 instead. Source: docs/internals/etcd-behaviour.md, section 7.
     package static func end(after received: Int32) -> Never {
         guard getpid() != 1 else { exit(0) }
+
         signal(received, SIG_DFL)
         var set = stopSignals()
         pthread_sigmask(SIG_UNBLOCK, &set, nil)

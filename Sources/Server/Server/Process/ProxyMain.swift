@@ -5,20 +5,23 @@ import MartletTransportSecurity
 import NIOCore
 import NIOPosix
 
-/// The entry point of `martlet gateway`, a stateless TCP proxy in front of the members.
+/// The entry point of `martlet gateway`, a stateless TCP proxy for the members.
 enum ProxyMain {
     /// Runs until SIGTERM or SIGINT. Call it on the main thread, before any other thread starts.
     static func run(_ configuration: ServerConfiguration) -> Never {
         DescriptorLimit.raise()
+
         let queue: LogQueue
         do { queue = try LogQueue(configuration) } catch { ProcessControl.stop(reason: "\(error)") }
         _ = WorkerThread.start("martlet-logs") { queue.run() }
         let handler = QueueLogHandler(queue: queue, level: configuration.logLevel)
         let logger = Logger(label: "martlet") { _ in handler }
+
         TaskThreads.start()
         Task {
             do { try await start(configuration, logger) } catch { ProcessControl.stop(reason: "\(error)", log: queue) }
         }
+
         let received = ProcessControl.waitForStop()
         queue.closeAndWait(milliseconds: ProcessControl.outputMillisecondsMax)
         ProcessControl.end(after: received)
@@ -29,6 +32,7 @@ enum ProxyMain {
         guard let own = try? ServerURL("http://" + flags.listenAddress) else {
             throw ConfigurationError("failed to validate listen address: \(flags.listenAddress)")
         }
+
         let servers =
             configuration.discovery.domain.isEmpty ? try listed(flags) : try await discovered(configuration, logger)
         for server in servers {
@@ -36,6 +40,7 @@ enum ProxyMain {
             throw ConfigurationError(
                 "endpoint \(server.url) should not resolve to the gateway listen addr (\(flags.listenAddress))")
         }
+
         let proxy = TCPProxy(servers, retryDelay: TimeAmount(Duration.seconds(flags.retrySeconds))) { url, failure in
             if let failure {
                 logger.warning("deactivated endpoint", metadata: ["address": "\(url)", "error": "\(failure)"])
@@ -43,6 +48,7 @@ enum ProxyMain {
                 logger.info("activated", metadata: ["address": "\(url)"])
             }
         }
+
         _ = try await proxy.listen(on: own, group: MultiThreadedEventLoopGroup.singleton)
         logger.info(
             "ready to proxy client requests",
@@ -68,6 +74,7 @@ enum ProxyMain {
             try NameLookup.servers(of: .clients, name: dns.serviceName, domain: dns.domain)
         }
         if configuration.proxy.trustsDNS { return records }
+
         let tls = try TLSContextSource(
             .client(trustedCAFile: configuration.proxy.trustedCAFile.nonEmpty, serverName: dns.domain))
         var verified: [ServiceRecord] = []
@@ -84,6 +91,7 @@ enum ProxyMain {
                     metadata: ["address": "\(record.url)", "error": "\(error.message)"])
             }
         }
+
         guard !verified.isEmpty else {
             throw ConfigurationError(
                 "no endpoints found: no member shows a certificate for \(dns.domain); "
@@ -97,9 +105,11 @@ enum ProxyMain {
         guard case .tcp(let host, let port) = server.address, case .tcp(let ownHost, port) = own.address else {
             return false
         }
+
         func addresses(_ host: String) -> [String] {
             ((try? NameLookup.addresses(of: host, port: port)) ?? []).compactMap(\.ipAddress)
         }
+
         let everywhere = ["", "0.0.0.0", "::"]
         guard everywhere.contains(ownHost) else { return addresses(host).contains(where: addresses(ownHost).contains) }
         let local = everywhere + ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }

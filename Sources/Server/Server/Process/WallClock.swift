@@ -1,6 +1,6 @@
 import Glibc
 
-/// The calendar time. Only for IDs, log lines and the schedule of backups.
+/// The calendar time. It can jump, so durations are measured with the monotonic clock instead.
 enum WallClock {
     /// Nanoseconds since 1970.
     static func nanoseconds() -> UInt64 {
@@ -14,6 +14,7 @@ enum WallClock {
         var seconds = time_t(nanoseconds / 1_000_000_000)
         var parts = tm()
         if isLocal { localtime_r(&seconds, &parts) } else { gmtime_r(&seconds, &parts) }
+
         let whole = String(unsafeUninitializedCapacity: 64) { strftime($0.baseAddress!, $0.count, format, &parts) }
         // The added second keeps the leading zeros.
         return "\(whole).\(String(1_000_000_000 + nanoseconds % 1_000_000_000).dropFirst().prefix(decimals))"

@@ -40,6 +40,7 @@ final class ClusterService {
 
     func memberList(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? MemberListRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
+
         let respond = { [stateMachine, headers] in
             let members = stateMachine.published.withLock { $0.members }
             // Like in etcd, the header has no revision.
@@ -47,6 +48,7 @@ final class ClusterService {
                 header: headers.make(revision: 0), members: members.map { MartletWire.Member($0) })
             call.reply(response.encoded().array + MemberRoles.encode(members).array)
         }
+
         guard request.linearizable else { return respond() }
         requests.linearize { error in
             if let error { return call.fail(RPCStatus(error)) }
@@ -60,14 +62,17 @@ final class ClusterService {
             let advice = "run `martletctl token create`, and start the new member with --join"
             return call.fail(RPCStatus(.failedPrecondition, "this cluster admits members by token: " + advice))
         }
+
         let isOwnEnd = request == .memberRemove && (try? MemberRequest.naming(decoding: message))?.id == own.rawValue
         let body = Bytes(copying: message)
         if let error = membership.refusalWithoutLeader(request, body) { return call.fail(RPCStatus(error)) }
+
         leader.send(request, body) { [self] result in
-            // The leader hangs up on a removed member, which may then never get its answer.
+            // The leader disconnects a removed member, which may then never get the response.
             if isOwnEnd, case .failure = result, membership.isRemoved { return confirmOwnRemoval(call) }
-            // Answers after this member has applied the change, so that the client's next request sees it. The leader
-            // has applied it already. A removed member does not wait.
+
+            // The response waits until this member has applied the change, so that the client's next request sees it.
+            // The leader has applied it already. A removed member does not wait.
             guard case .success = result, !isOwnEnd, !isLeader else { return call.end(result) }
             requests.linearize { _ in call.end(result) }
         }
@@ -81,24 +86,29 @@ final class ClusterService {
         call.reply(response.encoded().array)
     }
 
-    /// Transfers leadership to another member, and answers when that member leads.
+    /// Transfers leadership to another member, and responds when that member leads.
     func moveLeader(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? MemberRequest.naming(decoding: message) else {
             return call.fail(RPCStatus(.malformed))
         }
+
         let target = MemberID(request.id)
         guard isLeader else { return call.fail(RPCStatus(.notLeader)) }
+
         let members = stateMachine.published.withLock { $0.members }
         guard members.contains(where: { $0.id == target && !$0.isLearner }) else {
             return call.fail(RPCStatus(.badLeaderTransferee))
         }
-        // Like in etcd, the answer has no header.
+
+        // Like in etcd, the response has no header.
         let respond = { call.reply(size: 0) { _ in } }
         // The target leads already.
         guard target != own else { return respond() }
+
         guard !members.contains(where: { $0.id == target && $0.isStoreOnly }) else {
             return call.fail(RPCStatus(.failedPrecondition, "that member is store-only: choose a server as the leader"))
         }
+
         guard replica.push(.transferLeadership(to: target)) else {
             return call.fail(RPCStatus(.tooManyRequests))
         }

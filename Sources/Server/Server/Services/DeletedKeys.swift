@@ -27,7 +27,7 @@ struct DeletedKeys {
         for run in other.runs { push(run) }
     }
 
-    /// O(log² deletes).
+    /// Returns whether the branch deletes `key`. O(log² deletes).
     func contains(_ key: Bytes) -> Bool {
         runs.contains { run in
             var (low, high) = (0, run.count)
@@ -51,6 +51,7 @@ struct DeletedKeys {
     private static func merged(_ first: [Interval], _ second: [Interval]) -> [Interval] {
         var result: [Interval] = []
         result.reserveCapacity(first.count + second.count)
+
         var (left, right) = (first[...], second[...])
         while let next = next(&left, &right) {
             if let last = result.last, next.start <= last.end {

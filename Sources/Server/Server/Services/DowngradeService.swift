@@ -20,14 +20,17 @@ struct DowngradeService {
         guard let action = DowngradeRequest.Action(rawValue: request.action) else {
             return call.fail(RPCStatus(.unknownMethod))
         }
+
         let target = MinorVersion(request.version)
         guard target != nil || action == .cancel else { return call.fail(RPCStatus(.malformedDowngradeTarget)) }
+
         requests.linearize { error in
             if let error { return call.fail(RPCStatus(error)) }
             let (current, running) = (version.current, version.downgradeTarget)
             if action == .cancel {
                 return running == nil ? reply(call, current) : change(call, from: current, target: nil)
             }
+
             guard target == current.previous || target == running else {
                 return call.fail(RPCStatus(.invalidDowngradeTarget))
             }

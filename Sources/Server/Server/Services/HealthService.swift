@@ -45,6 +45,7 @@ final class HealthService {
     /// same.
     private var health: UInt64 {
         if pausesForDefragment, disks.isDefragmenting.load(ordering: .relaxed) { return Self.notServing }
+
         let serves = !inboxes.isStopping.load(ordering: .relaxed) && !applied.isCorrupt.load(ordering: .relaxed)
         return serves ? Self.serving : Self.notServing
     }
@@ -94,6 +95,7 @@ private final class HealthWatch: RPCStreamHandler {
         guard let asked, call.isLive else { return }
         let status = asked.withUnsafeBytes { service.health(asked: $0) }
         guard status != told else { return }
+
         told = status
         service.send(call, of: status)
     }

@@ -6,12 +6,12 @@ import MartletWire
 import NIOCore
 import Synchronization
 
-/// `etcdserverpb.KV`. Answers reads, checks and proposes writes. Owner: the event loop.
+/// `etcdserverpb.KV`. Serves reads, and checks and proposes writes. Owner: the event loop.
 final class KVService {
-    /// The largest answer that is produced at once, in bytes. A larger one is produced in slices, at the speed of the
+    /// The largest response that is produced at once, in bytes. A larger one is produced in slices, at the speed of the
     /// client.
     static let wholeBytesMax = 128 << 10
-    /// The approximate memory that a sorted answer needs to remember the position of one row.
+    /// The approximate memory that a sorted response needs to remember the position of one row.
     private static let sortedRowBytes = 80
 
     private let requests: LoopRequests
@@ -29,7 +29,7 @@ final class KVService {
     let durations: LoopDurations
 
     /// - Parameters:
-    ///   - ranges: counts the ranges that are answered here.
+    ///   - ranges: counts the ranges that are served here.
     ///   - transactionOperationsMax: `--max-txn-ops`.
     init(
         requests: LoopRequests, admission: WriteAdmission, sweeps: SweepWaiters,
@@ -61,6 +61,7 @@ final class KVService {
             if request.serializable || raft.servesReadsLocally.load(ordering: .acquiring) {
                 return respond(call, request)
             }
+
             let copy = Bytes(copying: message)
             requests.linearize { [self] error in
                 if let error { return call.fail(RPCStatus(error)) }
@@ -78,6 +79,7 @@ final class KVService {
         let start = NIODeadline.now()
         var hasSucceeded = true
         defer { durations.noteRange(hasSucceeded: hasSucceeded, since: start) }
+
         let isSorted = !request.hasDefaultOrder
         do throws(RequestError) {
             let plan = try plan(request, for: call, later: { [self] in reply(call, $0.take(), isSorted: isSorted) })
@@ -93,6 +95,7 @@ final class KVService {
         let prefixSize = RangeResponseCodec.prefixSize(header: header)
         let (rowBytes, more, count) = (plan.rowBytes, plan.more, plan.count)
         let size = prefixSize + rowBytes + RangeResponseCodec.trailerSize(more: more, count: count)
+
         let isSmall = size <= Self.wholeBytesMax
         guard isSmall, plan.prepareSlice(maxBytes: size) == rowBytes, plan.isSliceInMemory else {
             if !isSmall { pinned.add(call, revision: plan.queryRevision, length: size) }
@@ -104,12 +107,16 @@ final class KVService {
             )
             .send()
         }
+
+        // A small response whose rows are all in memory is written straight into the call's buffer.
         var failure: StoreError?
         call.reply(size: size) { target in
             var writer = ProtoWriter(target)
             RangeResponseCodec.writePrefix(to: &writer, header: header)
+
             let rows = UnsafeMutableRawBufferPointer(rebasing: target[prefixSize..<prefixSize + rowBytes])
             do throws(StoreError) { try plan.writeAll(into: rows) } catch { failure = error }
+
             var end = ProtoWriter(UnsafeMutableRawBufferPointer(rebasing: target[(prefixSize + rowBytes)...]))
             RangeResponseCodec.writeTrailer(to: &end, more: more, count: count)
         }
@@ -126,12 +133,14 @@ final class KVService {
         if applied.isCorrupt.load(ordering: .relaxed) { throw .corrupt }
         let permit = try authorization.permitRead(call, key: request.key, end: request.rangeEnd)
         ranges.add()
+
         var plan: RangePlan?
         do throws(StoreError) { plan = try reads.reader.plan(RangeQuery(request)) } catch {
             guard case .wouldBlock(let scope) = error else { throw reads.refusal(error) }
             planLater(request.encoded(), in: scope, for: call, permit, later)
             return nil
         }
+
         // The plan has fixed the revision.
         try authorization.confirm(permit)
         return plan
@@ -187,6 +196,7 @@ final class KVService {
     func txn(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         do throws(RequestError) {
             let request = try RequestChecks.txn(message, operationsMax: transactionOperationsMax)
+
             if request.isReadOnly {
                 call.isReadOnly = true
                 let copy = Bytes(copying: message)
@@ -196,6 +206,7 @@ final class KVService {
                     transactions.respond(call, copy)
                 }
             }
+
             guard admission.admits(call, growth: SpaceQuota.cost(request)) else { return }
             requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.txn, body: message)
         } catch {
@@ -207,9 +218,11 @@ final class KVService {
         guard let request = try? CompactionRequest(decoding: message) else {
             return call.fail(RPCStatus(.malformed))
         }
+
         guard request.physical else {
             return requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.compaction, body: message)
         }
+
         requests.propose(
             fieldNumber: InternalRaftRequest.FieldNumber.compaction, body: Bytes(copying: message)
         ) { [sweeps] result in

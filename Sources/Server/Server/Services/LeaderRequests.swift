@@ -6,8 +6,8 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Sends requests to the leader that only it can answer. If this member leads, it answers them itself. Without a leader
-/// or a connection to it, a request waits until its timeout. `LeaderCall` makes the decisions.
+/// Sends the leader those requests that only it can serve. If this member leads, it serves them itself. Without a
+/// leader or a connection to it, a request waits until its timeout. `LeaderCall` makes the decisions.
 ///
 /// Owner: the event loop.
 final class LeaderRequests {
@@ -25,7 +25,7 @@ final class LeaderRequests {
 
     /// - Parameters:
     ///   - own: this member.
-    ///   - answers: answers the requests while this member leads.
+    ///   - answers: serves the requests while this member leads.
     ///   - timeout: how long a request may take.
     init(
         eventLoop: any EventLoop, own: MemberID, raft: RaftStatus, peers: PeerNetwork, answers: LeaderResponses,
@@ -42,6 +42,7 @@ final class LeaderRequests {
 
     func send(_ request: LeaderRequest, _ body: Bytes, then action: @escaping Completion) {
         if let refusal = growth.refusal(of: request) { return action(.failure(refusal)) }
+
         let deadline = NIODeadline.now() + timeout
         attempt(LeaderCall(request, deadline: deadline.uptimeNanoseconds), body, then: action)
     }
@@ -66,6 +67,7 @@ final class LeaderRequests {
                 execute(step, call, body, failure.status, then: action)
             }
         }
+
         switch step {
         case .answer:
             answers.respond(call.request, body) { result in
@@ -87,11 +89,13 @@ final class LeaderRequests {
     ) {
         let attempt = Attempt(settle)
         let (loop, bound) = (eventLoop, NIOLoopBound(attempt, eventLoop: eventLoop))
+
         let timeout = max(.uptimeNanoseconds(call.deadline) - .now(), .milliseconds(1))
         peers.call(to: member, method: PeerCallKind.leader(call.request).number, body: body, timeout: timeout) {
             result in
             loop.execute { bound.value.end(result) }
         }
+
         watch(attempt, of: call, asked: member)
     }
 
@@ -107,7 +111,7 @@ final class LeaderRequests {
         }
     }
 
-    /// A request that was sent to one leader. It ends with the answer or with a change of the leader, whichever comes
+    /// A request that was sent to one leader. It ends with the response or with a change of the leader, whichever comes
     /// first.
     private final class Attempt {
         private var action: ((Result<Bytes, PeerCallFailure>) -> Void)?
@@ -125,10 +129,12 @@ final class LeaderRequests {
 }
 
 extension PeerCallFailure {
-    /// Errors of members have etcd's texts. All other errors are failures of the connection.
+    /// Classifies the failure. An UNAVAILABLE or DEADLINE_EXCEEDED with etcd's prefix comes from the other member.
+    /// Without the prefix, it comes from the connection.
     var kind: LeaderCall.Failure {
         if !wasSent { return .notSent }
         if status == RPCStatus(.notLeader) || status == RPCStatus(.noLeader) { return .notLeader }
+
         let isOfConnection = status.code == .unavailable || status.code == .deadlineExceeded
         return isOfConnection && !status.message.hasPrefix("etcdserver: ") ? .connectionLost : .refused
     }

@@ -5,7 +5,7 @@ import MartletStateMachine
 import MartletSystemIO
 import Synchronization
 
-/// Answers a `LeaderRequest` on the leader, whether a client of this member made it or another member forwarded it.
+/// Serves a `LeaderRequest` on the leader, whether a client of this member made it or another member forwarded it.
 ///
 /// Owner: the event loop.
 final class LeaderResponses {
@@ -34,6 +34,7 @@ final class LeaderResponses {
     func respond(_ request: LeaderRequest, _ body: Bytes, then action: @escaping (Result<Bytes, RequestError>) -> Void)
     {
         if request.changesMembers { return membership.change(request, body, then: action) }
+
         do throws(RequestError) {
             try leases.begin(
                 request, body, isCorrupt: applied.isCorrupt.load(ordering: .relaxed),

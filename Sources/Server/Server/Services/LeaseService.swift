@@ -8,7 +8,7 @@ import MartletWire
 import NIOCore
 import Synchronization
 
-/// `etcdserverpb.Lease`. Proposes grants and revocations. The leader answers keep-alives and time-to-live requests.
+/// `etcdserverpb.Lease`. Proposes grants and revocations. The leader serves keep-alives and time-to-live requests.
 ///
 /// Owner: the event loop.
 final class LeaseService {
@@ -33,10 +33,12 @@ final class LeaseService {
         do throws(RequestError) {
             guard var request = try? LeaseGrantRequest(decoding: message) else { throw .malformed }
             guard admission.admits(call, growth: SpaceQuota.leaseCostBytes) else { return }
+
             if request.id == 0 {
                 // Every member must grant the same lease, so its ID is chosen before the request goes into the log.
                 request.id = Int64(bitPattern: requests.makeID() & 0x7fff_ffff_ffff_ffff)
             }
+
             request.encoded().withUnsafeBytes {
                 requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.leaseGrant, body: $0)
             }
@@ -66,7 +68,7 @@ final class LeaseService {
 }
 
 extension RPCCall {
-    /// Ends a unary call with the bytes of an answer, or with an error.
+    /// Ends a unary call with the bytes of a response, or with an error.
     func end(_ result: Result<Bytes, RPCStatus>) {
         switch result {
         case .success(let bytes): reply(bytes)
@@ -75,7 +77,7 @@ extension RPCCall {
     }
 }
 
-/// One `Lease.LeaseKeepAlive` stream. Answers have the order of the requests. Requests that arrive while others wait
+/// One `Lease.LeaseKeepAlive` stream. Responses have the order of the requests. Requests that arrive while others wait
 /// for the leader are sent to it together. Owner: the event loop.
 private final class KeepAliveCall: RPCStreamHandler {
     /// The time after which a refused renewal is tried again.
@@ -87,6 +89,7 @@ private final class KeepAliveCall: RPCStreamHandler {
     private let leader: LeaderRequests
     private let permissions: LeasePermissions
     private let headers: ResponseHeaders
+    /// The IDs of the leases whose renewals have no response yet.
     private var waiting: [Int64] = []
     private var isAsking = false
     private var isHalfClosed = false
@@ -105,13 +108,14 @@ private final class KeepAliveCall: RPCStreamHandler {
         do throws(RequestError) { try permissions.checkRenewal(call, LeaseID(request.id)) } catch {
             return call.fail(RPCStatus(error))
         }
+
         waiting.append(request.id)
         if !hasRoom { call.pauseReceiving() }
         ask()
     }
 
     /// True if the client may send more requests. False while too many wait, or while the client does not read the
-    /// answers.
+    /// responses.
     private var hasRoom: Bool { waiting.count < Self.waitingMax && call.isWritable }
 
     func writable() { resumeIfPossible() }
@@ -122,6 +126,7 @@ private final class KeepAliveCall: RPCStreamHandler {
 
     private func ask() {
         guard !isAsking, !waiting.isEmpty, call.isLive else { return }
+
         isAsking = true
         let ids = waiting
         leader.send(.leaseRenew, LeaderRequest.pack(ids)) { [self] result in
@@ -142,8 +147,10 @@ private final class KeepAliveCall: RPCStreamHandler {
             let response = LeaseKeepAliveResponse(header: headers.current, id: id, timeToLiveSeconds: seconds)
             call.send(response.encoded().array)
         }
+
         waiting.removeFirst(answered)
         resumeIfPossible()
+
         if waiting.isEmpty {
             if isHalfClosed { call.finish() }
         } else if answered == ids.count {

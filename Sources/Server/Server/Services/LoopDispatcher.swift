@@ -50,6 +50,7 @@ package final class LoopDispatcher: RPCDispatcher {
 
     package func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
         guard let method = MartletWire.RPCMethod(rawValue: call.method.index) else { return unimplemented(call) }
+
         let refusal = condition.refusal(
             of: method, isSerializable: { (try? RangeRequestView(decoding: message))?.serializable == true },
             requiresLeader: { call.requiresLeader })
@@ -58,8 +59,11 @@ package final class LoopDispatcher: RPCDispatcher {
             return leaderBound.hold(call) { [self] in copy.withUnsafeBytes { unary(call, message: $0) } }
         }
         if let refusal { return call.fail(RPCStatus(refusal)) }
+
         guard authorization.isEnabled else { return serve(call, method, message) }
         guard authorization.mustWait(call) else { return serveIfAdmitted(call, method, message) }
+
+        // This member does not know the call's token yet, so it catches up with the log first.
         let copy = Bytes(copying: message)
         requests.linearize { [self] error in
             if let error { return call.fail(RPCStatus(error)) }
@@ -71,6 +75,7 @@ package final class LoopDispatcher: RPCDispatcher {
         guard let method = MartletWire.RPCMethod(rawValue: call.method.index) else { return }
         services.kv.durations.noteRequest(
             method, isReadOnly: call.isReadOnly, hasSucceeded: call.hasSucceeded, duration: duration)
+
         switch method {
         case .range: activity?.noteCall(isWrite: false, nanoseconds: duration.nanoseconds)
         case .put, .deleteRange, .txn: activity?.noteCall(isWrite: true, nanoseconds: duration.nanoseconds)
@@ -140,13 +145,17 @@ package final class LoopDispatcher: RPCDispatcher {
                 call.fail(RPCStatus(refusal))
                 return nil
             }
+
             let stream = DeferredStream(call) { [self] in callStarted(call) }
             leaderBound.hold(call) { stream.begin() }
             return call.isLive ? stream : nil
         }
+
         if requiresLeader { leaderBound.add(call) }
         guard authorization.isEnabled else { return open(call, method) }
         guard authorization.mustWait(call) else { return openIfAdmitted(call, method) }
+
+        // This member does not know the call's token yet, so it catches up with the log first.
         let stream = DeferredStream(call) { [self] in openIfAdmitted(call, method) }
         requests.linearize { error in
             if let error { return call.fail(RPCStatus(error)) }

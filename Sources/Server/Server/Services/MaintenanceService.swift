@@ -53,13 +53,16 @@ final class MaintenanceService {
             // etcd prints the protobuf message, which omits an ID of 0.
             (alarm.member.rawValue == 0 ? "" : "memberID:\(alarm.member.rawValue) ") + "alarm:\(alarm.kind.name) "
         }
+
         let sizes = store.backendSizes
         // Revisions that are not persisted yet count as in use, so the sum can exceed the size of the file.
         let fileBytes = max(sizes.fileBytes, sizes.inUseBytes)
+
         // The applied index can be newer than the published commit index, because another thread publishes that. An
         // applied entry is committed, so the larger number counts.
         let appliedIndex = applied.appliedIndex.load(ordering: .acquiring)
         let committed = max(raft.commitIndex.load(ordering: .acquiring), appliedIndex)
+
         let target = version.downgradeTarget
         let response = StatusResponse(
             header: headers.current, version: ProductVersion.api,
@@ -78,6 +81,7 @@ final class MaintenanceService {
         guard request.action == StateMachine.AlarmAction.get else {
             return requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: message)
         }
+
         let asked = alarms.current.filter { request.alarm == 0 || $0.kind.apiType == request.alarm }
         let response = AlarmResponse(
             header: headers.current,
@@ -85,8 +89,8 @@ final class MaintenanceService {
         call.reply(response.encoded().array)
     }
 
-    /// Answers when the disk space of removed data has been returned to the file system. Other requests do not wait for
-    /// this.
+    /// Responds when the disk space of removed data has been returned to the file system. Other requests do not wait
+    /// for this.
     func defragment(_ call: RPCCall) {
         let request = DefragmentRequest { result in
             call.eventLoop.execute {
@@ -98,6 +102,7 @@ final class MaintenanceService {
                 }
             }
         }
+
         guard inboxes.defragment.push(request) else {
             let isStopping = inboxes.isStopping.load(ordering: .relaxed)
             return call.fail(RPCStatus(isStopping ? .stopped : .tooManyRequests))
@@ -115,6 +120,7 @@ final class MaintenanceService {
 
     func hashKV(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? HashKVRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
+
         requests.linearize { [self] error in
             if let error { return call.fail(RPCStatus(error)) }
             run(call, measured: metrics.hashRevisionDuration) { reader throws(StoreError) in
@@ -128,7 +134,7 @@ final class MaintenanceService {
         }
     }
 
-    /// Runs a long read on the maintenance thread and answers on the loop.
+    /// Runs a long read on the maintenance thread and responds on the loop.
     private func run<T: Sendable>(
         _ call: RPCCall, measured durations: Histogram,
         _ body: @escaping @Sendable (StoreReader) throws(StoreError) -> T,
@@ -136,10 +142,12 @@ final class MaintenanceService {
     ) {
         let answer = NIOLoopBound(encode, eventLoop: call.eventLoop)
         let clock = SystemClock()
+
         let job = MaintenanceJob { reader throws(StoreError) in
             let result: Result<T, RequestError>
             let start = clock.now()
             defer { durations.observe(nanoseconds: clock.now() - start) }
+
             do throws(StoreError) { result = .success(try body(reader)) } catch {
                 switch error {
                 case .compacted: result = .failure(.compacted)
@@ -147,6 +155,7 @@ final class MaintenanceService {
                 default: throw error
                 }
             }
+
             call.eventLoop.execute {
                 switch result {
                 case .success(let value): call.reply(answer.value(value).array)
@@ -154,6 +163,7 @@ final class MaintenanceService {
                 }
             }
         }
+
         if !inboxes.maintenance.push(job) { call.fail(RPCStatus(.tooManyRequests)) }
     }
 }

@@ -45,6 +45,7 @@ final class MembershipChanges {
         self.raft = raft
         self.peers = peers
         self.metrics = metrics
+
         addresses = MembershipProposal.Addresses(
             normalize: { text in
                 guard let url = try? ServerURL(text), url.host != "" else { return nil }
@@ -73,6 +74,7 @@ final class MembershipChanges {
         } catch {
             return action(.failure(error))
         }
+
         requests.linearize { [self] error in
             if let error { return action(.failure(error)) }
             goOn(proposal, then: action)
@@ -117,11 +119,13 @@ final class MembershipChanges {
             lastIndex: LogIndex(raft.lastIndex.load(ordering: .relaxed)), match: raft.matchIndexes.withLock { $0 })
         situation.isStrict = settings.isStrict
         situation.learnersMax = settings.learnersMax
+
         let now = NIODeadline.now()
         for peer in peers.statuses() {
             guard let since = peer.activeSince else { continue }
             situation.noteConnection(with: peer.member, ageNanoseconds: UInt64(clamping: (now - since).nanoseconds))
         }
+
         situation.noteAbsent(raft.recoveringPeers.withLock { $0 })
         situation.noteAbsent(raft.peerRepairs.withLock { $0 }.keys)
         return situation

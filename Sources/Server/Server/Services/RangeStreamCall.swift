@@ -40,12 +40,14 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
             if !request.hasDefaultOrder {
                 return call.fail(RPCStatus(.unimplemented, "RangeStream does not support custom sort orders"))
             }
+
             let filters = [
                 request.minModRevision, request.maxModRevision, request.minCreateRevision, request.maxCreateRevision,
             ]
             if filters.contains(where: { $0 != 0 }) {
                 return call.fail(RPCStatus(.unimplemented, "RangeStream does not support revision filters"))
             }
+
             if request.serializable { return try begin(request) }
             let copy = Bytes(copying: message)
             requests.linearize { [self] error in
@@ -71,6 +73,7 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
         trailer = ResponseReading.trailer(more: plan.more, count: plan.count)
         bytesLeft = plan.rowBytes
         service.pinned.add(call, revision: plan.queryRevision, length: plan.rowBytes)
+
         self.plan = consume plan
         call.stream(from: self)
     }
@@ -78,17 +81,20 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
     func nextMessage(_ call: RPCCall) -> Bool {
         guard plan != nil else { return false }
         guard !isWaiting else { return true }
+
         let size = plan!.prepareSlice(maxBytes: min(Self.messageBytes, call.roomBytes))
         if let missing = plan!.missingRecords() {
             fetch(missing)
             return true
         }
+
         call.keptBytes = 0
         bytesLeft -= size
         if bytesLeft > 0 {
             send(rowBytes: size, before: [], after: [])
             return true
         }
+
         send(rowBytes: size, before: header, after: trailer)
         plan = nil
         return false
@@ -113,12 +119,14 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
         let length = before.count + rowBytes + after.count
         let size = ProtoSize.message(1, count: length)
         let rowsStart = size - length + before.count
+
         call.send(size: size) { target in
             var writer = ProtoWriter(UnsafeMutableRawBufferPointer(rebasing: target[..<rowsStart]))
             writer.messageHeader(1, count: length)
             before.withUnsafeBytes { writer.raw($0) }
             writer.finish()
             target[(rowsStart + rowBytes)...].copyBytes(from: after)
+
             guard rowBytes > 0 else { return }
             let rows = UnsafeMutableRawBufferPointer(rebasing: target[rowsStart..<rowsStart + rowBytes])
             do throws(StoreError) { try plan!.writeSlice(into: rows) } catch { reads.failStop.reading(error) }

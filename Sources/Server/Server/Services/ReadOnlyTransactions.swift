@@ -5,7 +5,7 @@ import MartletTransport
 import MartletWire
 import Synchronization
 
-/// Answers transactions without writes from the published state, like ranges. Owner: the event loop.
+/// Serves transactions without writes from the published state, like ranges. Owner: the event loop.
 struct ReadOnlyTransactions {
     let stateMachine: StateMachine
     let authorization: Authorization
@@ -18,6 +18,7 @@ struct ReadOnlyTransactions {
     func respond(_ call: RPCCall, _ request: Bytes) {
         let permit: Authorization.ReadPermit?
         do throws(RequestError) { permit = try self.permit(call, request) } catch { return call.fail(RPCStatus(error)) }
+
         let (stateMachine, header) = (stateMachine, headers.current)
         do throws(StoreError) {
             reply(call, try stateMachine.readOnlyTxn(request, header: header, with: reads.reader), permit)
@@ -36,9 +37,11 @@ struct ReadOnlyTransactions {
 
     /// Checks that the call's user may read the keys of all compares and of both branches. Returns the first permit.
     private func permit(_ call: RPCCall, _ request: Bytes) throws(RequestError) -> Authorization.ReadPermit? {
+        // An invalid token is refused even if the transaction names no key.
         _ = try authorization.caller(of: call)
         // The alarm can be raised while the read waits for its index.
         if applied.isCorrupt.load(ordering: .relaxed) { throw .corrupt }
+
         return try request.withUnsafeBytes { (bytes) throws(RequestError) -> Authorization.ReadPermit? in
             guard let view = try? TxnRequestView(decoding: bytes) else { throw .malformed }
             var first: Authorization.ReadPermit?
@@ -54,6 +57,7 @@ struct ReadOnlyTransactions {
             let permit = try authorization.permitRead(call, key: compare.key, end: compare.rangeEnd)
             first = first ?? permit
         }
+
         for operation in request.success + request.failure {
             if case .txn(let nested) = operation { try permit(call, nested, &first) }
             guard case .range(let range) = operation else { continue }
@@ -67,6 +71,7 @@ struct ReadOnlyTransactions {
         do throws(RequestError) { if let permit { try authorization.confirm(permit) } } catch {
             return call.fail(RPCStatus(error))
         }
+
         switch outcome {
         case .response(let bytes): call.reply(bytes)
         case .deferred(let answer): call.reply(ResponseReading(answer, with: reads.reader), pinned, work, reads)

@@ -2,7 +2,7 @@ import MartletPrimitives
 import MartletStateMachine
 import MartletWire
 
-/// Checks requests before they are answered or proposed. Source: etcd's checks, in its order.
+/// Checks requests before they are served or proposed. Source: etcd's checks, in its order.
 enum RequestChecks {
     static func range(_ message: UnsafeRawBufferPointer) throws(RequestError) -> RangeRequestView {
         let request = try decode { () throws(WireError) in try RangeRequestView(decoding: message) }
@@ -30,7 +30,9 @@ enum RequestChecks {
             if case .nestingTooDeep = error { throw .tooManyOperations }
             throw .malformed
         }
+
         try check(request, operationsMax: operationsMax)
+
         var keys = ChangedKeys()
         try keys.collect(request.success)
         keys = ChangedKeys()
@@ -56,6 +58,7 @@ enum RequestChecks {
     private static func check(_ request: TxnRequestView, operationsMax: Int) throws(RequestError) {
         let count = max(request.compare.count, request.success.count, request.failure.count)
         if count > operationsMax { throw .tooManyOperations }
+
         for compare in request.compare where compare.key.count == 0 { throw .emptyKey }
         for operation in request.success { try check(operation, operationsMax: operationsMax - count) }
         for operation in request.failure { try check(operation, operationsMax: operationsMax - count) }
@@ -67,7 +70,7 @@ enum RequestChecks {
         case .put(let request): try check(request)
         case .deleteRange(let request): if request.key.count == 0 { throw .emptyKey }
         case .txn(let request): try check(request, operationsMax: operationsMax)
-        // etcd answers an empty operation with this text.
+        // etcd refuses an empty operation with this text.
         case .empty: throw .keyNotFound
         }
     }
@@ -86,19 +89,24 @@ struct ChangedKeys {
         if operations.count == 1 {
             if case .txn = operations[0] {} else { return }
         }
+
         for case .deleteRange(let request) in operations { deletes.insert(request) }
+
         for case .txn(let nested) in operations {
             var then = ChangedKeys()
             var otherwise = ChangedKeys()
             try then.collectAll(nested.success)
             try otherwise.collectAll(nested.failure)
+
             for key in then.puts { try add(key) }
             // The same key in both branches of one transaction is no conflict.
             for key in otherwise.puts where !then.puts.contains(key) { try add(key) }
             for key in otherwise.puts where deletes.contains(key) { throw .duplicateKey }
+
             deletes.formUnion(then.deletes)
             deletes.formUnion(otherwise.deletes)
         }
+
         for case .put(let request) in operations { try add(Bytes(copying: request.key)) }
     }
 

@@ -11,11 +11,13 @@ extension RPCStatus {
             self.init(.internal, "grpc: error unmarshalling request: malformed message")
             return
         }
+
         // etcd assigns no gRPC code to this error.
         if case .auth(.passwordNotExpected) = error {
             self.init(.unknown, AuthError.passwordNotExpected.description)
             return
         }
+
         let (code, text) = Self.row(of: error)
         self.init(code, "etcdserver: " + text)
     }

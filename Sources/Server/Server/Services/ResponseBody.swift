@@ -6,10 +6,10 @@ import MartletWire
 import NIOCore
 
 extension RPCCall {
-    /// The time that the loop may spend computing one answer's size before it does other work.
+    /// The time that the loop may spend computing one response's size before it does other work.
     private static let measuringTime = TimeAmount.milliseconds(2)
 
-    /// Ends a unary call with an answer whose rows are still to be read.
+    /// Ends a unary call with a response whose rows are still to be read.
     func reply(_ answer: ResponseReading, _ pinned: PinnedResponses, _ work: LongWork, _ reads: LoopReads) {
         let end = NIODeadline.now() + Self.measuringTime
         do throws(StoreError) {
@@ -21,13 +21,15 @@ extension RPCCall {
         } catch {
             return answer.unblock(after: error, reads, for: self) { [self] in reply(answer, pinned, work, reads) }
         }
+
         if answer.length > KVService.wholeBytesMax { pinned.add(self, revision: 0, length: answer.length) }
         ResponseBody(for: self, length: answer.length, reads: reads, rest: .reading(answer)).send()
     }
 }
 
 extension ResponseReading {
-    /// Has another thread plan the rows at which the last call failed, and then calls `resume`.
+    /// Plans the rows for which this reading has thrown `.wouldBlock` on a reader thread, and then calls `resume`. Any
+    /// other error stops the process.
     fileprivate func unblock(
         after error: StoreError, _ reads: LoopReads, for call: RPCCall, resume: @escaping () -> Void
     ) {
@@ -45,8 +47,8 @@ extension ResponseReading {
     }
 }
 
-/// An answer that is produced in slices, as the disk delivers the rows and the client reads them. Only one slice of a
-/// large answer is in memory at a time.
+/// A response that is produced in slices, as the disk delivers the rows and the client reads them. Only one slice of a
+/// large response is in memory at a time.
 final class ResponseBody: SlicedBody {
     /// The steps that follow the current one.
     enum Rest {
@@ -64,21 +66,21 @@ final class ResponseBody: SlicedBody {
     /// Bytes that were produced and not taken yet: fields, or a slice that was larger than the room for it.
     private var staged = ByteBuffer()
     private var rest: Rest
-    /// Bytes of the answer that have not been taken yet.
+    /// Bytes of the response that have not been taken yet.
     private var left: Int
     private let planBytes: Int
-    /// True while another thread reads for this answer.
+    /// True while another thread reads for this response.
     private var isWaiting = false
     private var hasWaited = false
     /// The size of the records that the disk has delivered for the prepared slice.
     private var fetchedBytes = 0
     private var isCancelled = false
-    /// The part of a small answer that is complete.
+    /// The part of a small response that is complete.
     private var collected = ByteBuffer()
 
     /// - Parameters:
-    ///   - length: the size of the whole answer, in bytes.
-    ///   - planBytes: memory that the plan takes until the answer ends.
+    ///   - length: the size of the whole response, in bytes.
+    ///   - planBytes: memory that the plan takes until the response ends.
     ///   - first: the step to send before those of `rest`.
     init(
         for call: RPCCall, length: Int, planBytes: Int = 0, reads: LoopReads, first: consuming ResponseStep? = nil,
@@ -93,14 +95,16 @@ final class ResponseBody: SlicedBody {
         if let first { take(first) }
     }
 
-    /// Ends the call with this answer. A small one is sent in one piece, so that it can be compressed, and so that the
+    /// Ends the call with this response. A small response is sent whole, so that it can be compressed, and so that the
     /// call can still fail with a status while it waits for the disk.
     func send() {
         if length > KVService.wholeBytesMax { return call.reply(length: length, body: self) }
+
         var buffer = exchange(&collected, with: ByteBuffer())
         buffer.reserveCapacity(length)
         let hasMore = next(maxBytes: length, into: &buffer)
         guard !hasMore else { return collected = buffer }
+
         invariant(buffer.readableBytes == length, "a response is shorter than planned")
         call.reply(size: length) { target in buffer.withUnsafeReadableBytes { target.copyMemory(from: $0) } }
     }
@@ -113,7 +117,7 @@ final class ResponseBody: SlicedBody {
         }.array
     }
 
-    /// The memory that the answer holds. It includes the whole of a row that is larger than a slice.
+    /// The memory that the response holds. It includes the whole of a row that is larger than a slice.
     var heldBytes: Int { planBytes + staged.capacity + fetchedBytes }
 
     private func take(_ step: consuming ResponseStep) {
@@ -130,6 +134,7 @@ final class ResponseBody: SlicedBody {
                 room -= part.readableBytes
                 continue
             }
+
             if staged.capacity > Self.sliceBytes { staged = ByteBuffer() } else { staged.clear() }
             if plan != nil {
                 writeRows(into: &buffer, &room)
@@ -137,6 +142,7 @@ final class ResponseBody: SlicedBody {
                 return false
             }
         }
+
         left += room
         return left > 0
     }

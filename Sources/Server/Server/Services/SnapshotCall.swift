@@ -45,6 +45,7 @@ final class SnapshotService {
             call.fail(RPCStatus(.tooManyRequests))
             return nil
         }
+
         callCount += 1
         return SnapshotCall(
             call: call, store: store, identity: identity, inboxes: inboxes, durations: durations,
@@ -135,6 +136,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// The request has no fields.
     func received(message: UnsafeRawBufferPointer) {
         guard phase == .waitingForRequest else { return end(RPCStatus(.malformed)) }
+
         phase = .waitingForPersistence
         appliedIndex = store.numbers().appliedIndex
         deadline = .now() + limits.persistTimeout
@@ -155,6 +157,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         if store.numbers().persistedIndex >= appliedIndex { return begin() }
         if inboxes.isStopping.load(ordering: .relaxed) { return end(RPCStatus(.stopped)) }
         if NIODeadline.now() >= deadline { return end(RPCStatus(.timeout)) }
+
         inboxes.wantsCommit.store(true, ordering: .releasing)
         inboxes.backendSignal.raise()
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
@@ -164,15 +167,18 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     private func begin() {
         phase = .streaming
         startedAt = clock.now()
+
         let sizes = store.backendSizes
         let seconds = sizes.inUseBytes / limits.bytesPerSecondMin
         deadline = .now() + limits.totalTime + .seconds(Int64(seconds))
+
         let format: SnapshotStream.Format =
             call.metadata(named: compressedSnapshotHeader.name) == compressedSnapshotHeader.value
             ? .martlet(clusterID: identity.clusterID, memberID: identity.memberID)
             : .etcd(storageVersion: version)
         producer = SnapshotProducer(store: store, format: format, estimatedBytes: sizes.inUseBytes)
         produce()
+
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
         watch = call.eventLoop.scheduleRepeatedTask(
             initialDelay: Self.watchInterval, delay: Self.watchInterval
@@ -185,12 +191,14 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     func nextMessage(_ call: RPCCall) -> Bool {
         guard phase == .streaming else { return false }
         guard let chunk else { return true }
+
         let end = min(sentBytes + Self.blobBytesMax, chunk.bytes.count)
         let isLast = chunk.isLast && end == chunk.bytes.count
         let left = UInt64(chunk.bytes.count - end) + chunk.remainingBytes
         send(chunk.bytes, sentBytes..<end, remainingBytes: left)
         sentBytes = end
         readySince = .now()
+
         if isLast {
             let nanoseconds = clock.now() - startedAt
             durations.observe(nanoseconds: nanoseconds)
@@ -200,6 +208,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
             release()
             return false
         }
+
         if end == chunk.bytes.count {
             self.chunk = nil
             call.keptBytes = 0
@@ -224,6 +233,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     private func produceAfterPause() {
         let (now, revision) = (NIODeadline.now(), store.currentRevision)
         if revision != seenRevision { (seenRevision, pausesUntil) = (revision, now + Self.pausingTime) }
+
         guard now < pausesUntil else { return produce() }
         call.eventLoop.assumeIsolated().scheduleTask(in: Self.chunkPause) { self.produce() }
     }
@@ -231,6 +241,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// Starts the production of the next chunk, unless it is under way or the chunk is already there.
     private func produce() {
         guard phase == .streaming, !isProducing, chunk == nil, let producer else { return }
+
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
         let eventLoop = call.eventLoop
         // The job ignores the maintenance thread's reader, because the snapshot's image must outlive the job.
@@ -238,6 +249,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
             let result = try producer.next()
             eventLoop.execute { bound.value.produced(result) }
         }
+
         isProducing = inboxes.maintenance.push(job)
         if !isProducing, inboxes.isStopping.load(ordering: .relaxed) { end(RPCStatus(.stopped)) }
     }
@@ -260,6 +272,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// Ends the call of a client that is too slow. Also repeats a job for which the maintenance thread had no room.
     private func check() {
         guard phase == .streaming else { return }
+
         let now = NIODeadline.now()
         if chunk != nil, now - readySince >= limits.stallTimeout {
             return end(RPCStatus(.aborted, "etcdserver: snapshot given up: the client has not read for too long"))
@@ -281,6 +294,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     private func release() {
         guard phase != .ended else { return }
         phase = .ended
+
         watch?.cancel()
         watch = nil
         // Closing the image writes to LMDB's lock file, which may wait for the disk.

@@ -37,11 +37,13 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
         guard let request = try? WatchRequestView(decoding: message) else {
             return end(RPCStatus(.malformed))
         }
+
         let denial = denial(of: request)
         switch watches.handleRequest({ denial.map { stream.refuse(reason: $0) } ?? stream.handle(request) }) {
         case .accepted: break
         case .overloaded: return end(RPCStatus(.tooManyRequests))
         }
+
         // A client that does not read its replies may send no further requests.
         if !isWritable { call.pauseReceiving() }
     }
@@ -52,6 +54,7 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
         guard authorization.isEnabled, case .create(let request) = request, request.startRevision >= 0 else {
             return nil
         }
+
         // An empty key means the smallest key.
         let key = request.key.isEmpty ? Bytes([0]) : Bytes(copying: request.key)
         do throws(RequestError) {

@@ -34,6 +34,7 @@ final class WriteAdmission {
     func admits(_ call: RPCCall, growth: Int) -> Bool {
         let liveBytes = status.applied.countedBytes.load(ordering: .relaxed)
         let isFull = status.applied.noSpaceAlarm.load(ordering: .relaxed) || status.disks.isFull
+
         switch admission.judge(call, growth: growth, liveBytes: liveBytes, quota: quota, isFull: isFull) {
         case .admitted: return true
         case .refused: refuse(call)
@@ -45,14 +46,17 @@ final class WriteAdmission {
     }
 
     private func raiseNoSpace(liveBytes: Int, growth: Int) {
-        // The alarm would stop the servers' writes, also after this member is switched off.
+        // A store-only member raises no alarm. The alarm would stop the servers' writes, even after this member is
+        // switched off.
         guard !status.applied.isStoreOnly.load(ordering: .relaxed) else {
             for call in admission.takeWaiting() { refuse(call) }
             return
         }
+
         logger.warning(
             "raising alarm NOSPACE: a write does not fit into the quota",
             metadata: ["live-bytes": "\(liveBytes)", "write-bytes": "\(growth)", "quota-bytes": "\(quota.bytes)"])
+
         let alarm = AlarmProposal(.raise, Alarm(member: member, kind: .noSpace))
         requests.propose(fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: alarm.body) { [self] _ in
             for call in admission.takeWaiting() { refuse(call) }

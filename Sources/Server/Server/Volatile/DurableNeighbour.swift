@@ -7,7 +7,8 @@ import MartletWire
 import NIOCore
 import NIOPosix
 
-/// The durable store, as a volatile store sees it at its start. Owner: the task that starts the member.
+/// The state of the durable store on the same machine, which a volatile store reads when it starts. Owner: the task
+/// that starts the member.
 struct DurableNeighbour {
     private static let callTimeout = TimeAmount.seconds(10)
     private static let retryDelay = Duration.milliseconds(250)
@@ -21,7 +22,7 @@ struct DurableNeighbour {
     let volatileSocket: String?
     private let url: ServerURL
 
-    /// Waits until the durable store answers, because it may start later.
+    /// Reads the state of the durable store at `url`. Retries until that store responds, because it may start later.
     static func ask(_ url: ServerURL, logger: Logger) async throws -> DurableNeighbour {
         var attempts = 0
         while true {
@@ -29,11 +30,13 @@ struct DurableNeighbour {
                 if [.invalidArgument, .permissionDenied, .unauthenticated].contains(error.code) {
                     throw StartError("\(url): \(error.message). A volatile store needs a durable store without users")
                 }
+
                 if attempts % attemptsPerWarning == 0 {
                     logger.warning(
                         "waiting for the durable store", metadata: ["endpoint": "\(url)", "error": "\(error.message)"])
                 }
             }
+
             attempts += 1
             try await Task.pause(for: retryDelay)
         }
@@ -50,6 +53,7 @@ struct DurableNeighbour {
         let (claim, revision) = try await get(VolatileUse.key, at: url)
         let socket = try await get(VolatileUse.socketKey, at: url).value
         let list = try await call(RPCPath("/etcdserverpb.Cluster/MemberList"), MemberListRequest().encoded(), at: url)
+
         do {
             let memberCount = try list.withUnsafeBytes { try MemberListResponse(decoding: $0).members.count }
             return DurableNeighbour(
@@ -62,6 +66,7 @@ struct DurableNeighbour {
     ) async throws(RPCStatus) -> (value: String?, revision: Int64) {
         let request = Bytes(utf8: key).withUnsafeBytes { RangeRequestView(key: $0).encoded() }
         let range = try await call(RPCPath("/etcdserverpb.KV/Range"), request, at: url)
+
         do {
             return try range.withUnsafeBytes { bytes -> (value: String?, revision: Int64) in
                 let answer = try RangeResponseView(decoding: bytes)
@@ -76,6 +81,7 @@ struct DurableNeighbour {
             to: url.address, on: MultiThreadedEventLoopGroup.singleton, configuration: ClientConfiguration(),
             security: nil)
         defer { channel.withConnection { $0.close() } }
+
         return try await channel.unary(path, request.array, deadline: .now() + callTimeout)
     }
 }

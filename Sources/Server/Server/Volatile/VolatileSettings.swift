@@ -1,8 +1,8 @@
 import MartletTransport
 import MartletWriteAheadLog
 
-/// The settings of a volatile store: an ordinary member whose files lie in memory, and which holds only data that mean
-/// nothing after a reboot, such as the Leases of a single API server. `VolatileStart` prepares its directory.
+/// The settings of a volatile store: an ordinary member whose files are on a file system in memory. It holds only data
+/// that is worthless after a reboot, such as the Leases of a single API server. `VolatileStart` prepares its directory.
 struct VolatileSettings: Sendable {
     /// The socket of the durable store on the same machine; nil for a member that is not volatile.
     var durableURL: ServerURL?
@@ -49,15 +49,18 @@ extension ServerConfiguration {
             if volatile.revisionFile.isEmpty { return }
             throw ConfigurationError("--volatile-revision-file needs --volatile-beside")
         }
+
         guard !volatile.revisionFile.isEmpty, !dataDirectory.isEmpty else {
             throw ConfigurationError("--volatile-beside needs --volatile-revision-file and --data-dir")
         }
+
         if let url = (listenClientURLs + listenClientHTTPURLs).first(where: { $0.host != nil }) {
             throw ConfigurationError("a volatile store serves one machine, so only unix sockets, and not \(url)")
         }
         if listenClientURLs.contains(where: { $0.address == durableURL.address }) {
             throw ConfigurationError("a volatile store needs a socket of its own: \(durableURL) is the durable store's")
         }
+
         let conflicts = [
             "listen-peer-urls", "initial-cluster", "cluster-init", "join", "discovery-srv", "discovery-token",
             "wal-dir",
@@ -66,9 +69,11 @@ extension ServerConfiguration {
             throw ConfigurationError(
                 "--volatile-beside cannot be combined with --\(flag): a volatile store has no peers, and one directory")
         }
+
         listenPeerURLs = []
-        // If --data-dir names a durable member's directory by mistake, that member's data stay as they are.
+        // If --data-dir names a durable member's directory by mistake, that member's data stays untouched.
         dataDirectory += "/volatile"
+
         if !given.contains("quota-backend-bytes") { quotaBytes = Self.volatileQuotaBytes }
         if !given.contains("auto-compaction-retention") {
             autoCompactionMode = .periodic

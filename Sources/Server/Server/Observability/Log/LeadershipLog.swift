@@ -15,6 +15,7 @@ struct LeadershipLog {
         defer { last = state }
         if state.role != last.role { logger.info("\(member) became \(name(state.role)) at term \(term.rawValue)") }
         guard state.leader != last.leader else { return }
+
         let event =
             if last.leader == .none {
                 "elected leader \(state.leader)"

@@ -40,6 +40,7 @@ struct LogBackups: Sendable {
         let now = WallClock.nanoseconds()
         let days = min(rotation.ageDaysMax.map { UInt64($0) } ?? .max, now / Self.dayNanoseconds)
         let oldest = time(now - days * Self.dayNanoseconds)
+
         var kept: [String] = []
         for time in try times().sorted(by: >) {
             let plain = path(time)
@@ -49,6 +50,7 @@ struct LogBackups: Sendable {
                 for file in [plain, plain + ".gz"] where try fileSystem.exists(file) { try fileSystem.remove(file) }
             }
         }
+
         guard rotation.compresses else { return }
         for plain in kept where try fileSystem.exists(plain) { try compress(plain) }
     }
@@ -76,12 +78,15 @@ struct LogBackups: Sendable {
         let source = open(plain, O_RDONLY | O_CLOEXEC)
         guard source >= 0 else { throw IOError(.open, plain, errno: errno) }
         defer { close(source) }
+
         var about = stat()
         fstat(source, &about)
+
         let packed = plain + ".gz"
         let target = open(packed, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, about.st_mode & 0o777)
         guard target >= 0, let stream = gzdopen(target, "wb") else { throw IOError(.open, packed, errno: errno) }
         defer { gzclose(stream) }
+
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {
             let count = read(source, &chunk, chunk.count)
@@ -89,6 +94,7 @@ struct LogBackups: Sendable {
             if count == 0 { break }
             guard gzwrite(stream, chunk, UInt32(count)) > 0 else { throw IOError(.write, packed, errno: errno) }
         }
+
         guard gzflush(stream, Z_FINISH) == Z_OK, fsync(target) == 0 else { throw IOError(.write, packed, errno: errno) }
         try fileSystem.remove(plain)
     }

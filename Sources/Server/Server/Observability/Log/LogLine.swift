@@ -33,6 +33,7 @@ package struct LogLine {
             }
             Self.add(fields: metadata, to: &json)
         }
+
         switch format {
         case .json: return json.text + "\n"
         case .console:

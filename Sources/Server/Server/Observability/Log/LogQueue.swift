@@ -56,10 +56,12 @@ package final class LogQueue: Sendable {
             state.lines.append(record)
             return true
         }
+
         if accepted { wakeUp.raise() } else { droppedTotal.add(1, ordering: .relaxed) }
     }
 
-    /// The writer's loop; returns after `close()` when everything has been written. Owner: the log thread.
+    /// The writer's loop; returns after `close()` when everything has been written. Owner: the thread that writes the
+    /// log lines.
     package func run() {
         while true {
             wakeUp.wait()
@@ -70,11 +72,13 @@ package final class LogQueue: Sendable {
                 }
                 return (state.lines, state.dropped, state.closed)
             }
+
             var records = lines
             if dropped > 0 {
                 let count: Logger.Metadata = ["count": .stringConvertible(dropped)]
                 records.append(LogLine(level: .warning, message: "log lines dropped", metadata: count).record(format))
             }
+
             for output in outputs { output.write(records) }
             if closed { return written.open() }
         }
@@ -86,7 +90,7 @@ package final class LogQueue: Sendable {
     /// Closes the queue and waits until all lines are written. The time limit keeps a blocked output from delaying the
     /// end of the process. Called once, and not on the writer's thread.
     ///
-    /// - Parameter last: a line that is written after the others, also when the queue is full.
+    /// - Parameter last: a line that is written after the others, even if the queue is full.
     /// - Returns: false if the writer never existed or is already closed. `last` is not written in that case.
     @discardableResult
     func closeAndWait(with last: LogRecord? = nil, milliseconds: Int) -> Bool {

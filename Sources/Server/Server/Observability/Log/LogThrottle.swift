@@ -16,10 +16,12 @@ struct LogThrottle {
             periodEnd = now + Self.period
             subjects = []
         }
+
         guard subjects.count < Self.linesMax, subjects.insert(subject()).inserted else {
             omitted += 1
             return nil
         }
+
         defer { omitted = 0 }
         return omitted
     }

@@ -20,13 +20,16 @@ extension OpenedMember {
                 "revision": "\(core.store.currentRevision)",
                 "scanned-records": "\(core.store.opening.scannedVersions)",
             ])
+
         if let fault = core.store.opening.catalogFault {
             logger.warning("read all records because the store's catalog is unusable", metadata: ["reason": "\(fault)"])
         }
+
         warnOfOtherMembers(configuration, logger)
         if core.recovery.tornBytes > 0 {
             logger.warning("cut off the torn tail of the log", metadata: ["bytes": "\(core.recovery.tornBytes)"])
         }
+
         if !core.recovery.membersForcedOut.isEmpty {
             logger.warning(
                 "--force-new-cluster: removing all other members",
@@ -43,10 +46,12 @@ extension OpenedMember {
         guard !core.recovery.isFirstStart, configuration.pki == nil, !configuration.initialCluster.isEmpty,
             let flag = try? InitialCluster(parsing: configuration.initialCluster)
         else { return }
+
         let members = core.stateMachine.published.withLock { $0.members }
         let stored = Set(members.flatMap(\.peerURLs))
         let named = Set(flag.names.flatMap { flag.urls(of: $0) ?? [] }.map(\.description))
         guard !members.isEmpty, !named.isSubset(of: stored) else { return }
+
         let names = members.map { "\($0.name)=\($0.peerURLs.joined(separator: ","))" }.joined(separator: ",")
         logger.warning(
             "--initial-cluster is ignored: the data directory belongs to a cluster with other members",

@@ -33,6 +33,7 @@ final class RejectionLog: Sendable {
     func note(_ client: SocketAddress?, _ reason: String, now: NIODeadline = .now()) {
         let subject = "\(client?.ipAddress ?? "") \(reason)"
         guard let leftOut = state.withLock({ $0.throttle.admit(subject, now: now) }) else { return }
+
         var metadata: Logger.Metadata = ["remote-addr": "\(client?.hostAndPort ?? "unknown")", "error": "\(reason)"]
         if leftOut > 0 { metadata["rejections-not-logged"] = "\(leftOut)" }
         logger.warning("rejected connection on client endpoint", metadata: metadata)
@@ -48,6 +49,7 @@ final class RejectionLog: Sendable {
             defer { state.ended = (0, 0) }
             return state.ended
         }
+
         guard let ended else { return }
         logger.warning(
             "clients hold too much memory: closed streams that were not read or not finished for the longest time",

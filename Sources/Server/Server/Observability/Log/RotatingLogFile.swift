@@ -23,6 +23,7 @@ final class RotatingLogFile: LogOutput {
         self.format = format
         bytesMax = rotation.fileBytesMax
         backups = LogBackups(of: path, rotation)
+
         try fileSystem.createDirectoryAndParents(parentDirectory(of: path))
         file = try .appending(to: path)
         bytes = try fileSystem.size(path)
@@ -47,6 +48,7 @@ final class RotatingLogFile: LogOutput {
     private func rotate() {
         bytes = 0
         tidying.take()?.join()
+
         do throws(IOError) {
             // An operator may have removed the file.
             if try fileSystem.exists(path) { try fileSystem.rename(path, to: try backups.newPath()) }
@@ -55,6 +57,7 @@ final class RotatingLogFile: LogOutput {
             close(file.descriptor)
             file = next
         } catch { Self.report(error, to: file, format) }
+
         tidy()
     }
 

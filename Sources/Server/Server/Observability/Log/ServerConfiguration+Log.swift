@@ -17,6 +17,7 @@ extension ServerConfiguration {
             "auto-compaction-retention": "\(autoCompactionRetention)",
             "feature-gates": .list(FeatureGate.allCases.filter { featureGates[$0] }.map(\.rawValue)),
         ]
+
         if !settingsWithoutEffect.isEmpty {
             fields["without-effect"] = .dictionary(
                 settingsWithoutEffect.mapValues { text in Int(text).map { .stringConvertible($0) } ?? .string(text) })

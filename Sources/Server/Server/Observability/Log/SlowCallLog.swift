@@ -17,6 +17,7 @@ final class SlowCallLog: Sendable {
             method != .electionCampaign,
             let omitted = throttle.withLock({ $0.admit("\(call.client?.ipAddress ?? "") \(call.methodIndex)") })
         else { return }
+
         let nanoseconds = UInt64(call.duration.nanoseconds)
         var metadata: Logger.Metadata = [
             "start time": "\(LogLine.timestamp(WallClock.nanoseconds() &- nanoseconds))",

@@ -17,7 +17,7 @@ package final class AppliedStatus: Sendable {
     package let isCorrupt = Atomic<Bool>(false)
     package let isLearner = Atomic<Bool>(false)
     package let isStoreOnly = Atomic<Bool>(false)
-    /// Set when the process is about to end because its data contradicts the leader's. Its lock also orders the
+    /// Set when the process is about to exit because its data contradicts the leader's. Its lock also orders the
     /// writes to `isCorrupt`.
     private let isEnding = Mutex(false)
 
@@ -36,13 +36,14 @@ package final class AppliedStatus: Sendable {
         noSpaceAlarm.store(view.hasNoSpaceAlarm, ordering: .releasing)
         isLearner.store(view.isLearner, ordering: .releasing)
         isStoreOnly.store(view.isStoreOnly, ordering: .releasing)
+
         return isEnding.withLock { isEnding in
             let refuses = view.isCorrupt || isEnding
             return isCorrupt.exchange(refuses, ordering: .acquiringAndReleasing) != refuses
         }
     }
 
-    /// Refuses clients until the process ends, as if an alarm CORRUPT named this member. Any thread.
+    /// Refuses clients until the process exits, as if an alarm CORRUPT named this member. Any thread.
     ///
     /// - Returns: whether `isCorrupt` changed.
     package func refuseClients() -> Bool {

@@ -28,6 +28,7 @@ extension MinorVersion {
     init?(_ text: String) {
         let core = text.prefix { $0 != "-" && $0 != "+" }
         let numbers = core.split(separator: ".", omittingEmptySubsequences: false).map { Int($0) }
+
         guard numbers.count == 3 || (numbers.count == 2 && core == text), !numbers.contains(nil),
             let major = numbers[0], let minor = numbers[1]
         else { return nil }

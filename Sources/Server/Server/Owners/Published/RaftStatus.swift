@@ -11,7 +11,7 @@ package final class RaftStatus: Sendable {
     package let leader = Atomic<UInt64>(0)
     /// The time at which the leader was lost, in the clock's nanoseconds; 0 while there is a leader.
     package let leaderlessSince = Atomic<UInt64>(0)
-    /// Set when this member is the only voter, leads, and has applied all entries from before its term. It then answers
+    /// Set when this member is the only voter, leads, and has applied all entries from before its term. It then serves
     /// linearizable reads from the published state, without a ReadIndex round.
     package let servesReadsLocally = Atomic<Bool>(false)
     /// See `RaftView.awaitsApplied`.
@@ -31,8 +31,8 @@ package final class RaftStatus: Sendable {
     /// See `RaftView.isAcceptingLoss` and `RaftView.longerMember`.
     let isAcceptingLoss = Atomic<Bool>(false)
     let longerMember = Atomic<UInt64>(0)
-    /// The peers that take no part because they repair their stores, and the bytes that each has received. Unlike the
-    /// rest, their probes write it.
+    /// The peers that are repairing their stores and so take no part in Raft, with the bytes that each has received.
+    /// This value comes from the peers' probes, and not from the replica thread.
     let peerRepairs = Mutex<[MemberID: Int]>([:])
     /// The match index of each member, as the leader knows it; empty on other members. Written once a tick.
     package let matchIndexes = Mutex<[MemberID: LogIndex]>([:])
@@ -46,13 +46,17 @@ package final class RaftStatus: Sendable {
         lastIndex.store(view.lastIndex.rawValue, ordering: .relaxed)
         committed.withLock { $0 = EntryID(term: view.commitTerm, index: view.commitIndex) }
         hasConfirmedLeader.store(view.hasConfirmedLeader, ordering: .relaxed)
-        // A member that goes from one of these states to the other is never seen in neither.
+
+        // The order of these two stores matters: when a recovering member begins to accept the loss, no reader must
+        // find both flags false.
         isAcceptingLoss.store(view.isAcceptingLoss, ordering: .relaxed)
         isRecovering.store(view.isRecovering, ordering: .releasing)
+
         longerMember.store(view.longerMember.rawValue, ordering: .relaxed)
         isEmpty.store(view.isEmpty, ordering: .relaxed)
         isCommitStalled.store(view.isCommitStalled, ordering: .relaxed)
         leaderlessSince.store(view.leaderlessSince, ordering: .relaxed)
+
         let before = leader.exchange(view.leader.rawValue, ordering: .relaxed)
         awaitsApplied.store(view.awaitsApplied, ordering: .relaxed)
         servesReadsLocally.store(view.servesReadsLocally, ordering: .releasing)

@@ -6,7 +6,7 @@ import MartletWire
 import NIOCore
 
 /// `etcdserverpb.Auth`. Changes go through the log, and need the role `root` once authentication is enabled. Queries
-/// are answered from this member's state. Owner: the event loop.
+/// are served from this member's state. Owner: the event loop.
 final class AuthService {
     private let requests: LoopRequests
     private let authorization: Authorization
@@ -44,6 +44,7 @@ final class AuthService {
             case .authRoleRevokePermission: Field.authRoleRevokePermission
             default: invariantFailed("\(method) is no change of users and roles")
             }
+
         requests.propose(call, fieldNumber: fieldNumber, body: message)
     }
 
@@ -51,6 +52,7 @@ final class AuthService {
         guard var request = try? AuthPasswordRequest(decoding: message, addsUser: true) else {
             return call.fail(RPCStatus(.malformed))
         }
+
         request.hashedPassword = Bytes()
         let mustHash = !request.hasNoPassword
         hashAndPropose(call, InternalRaftRequest.FieldNumber.authUserAdd, request, addsUser: true, mustHash: mustHash)
@@ -60,6 +62,7 @@ final class AuthService {
         guard let request = try? AuthPasswordRequest(decoding: message, addsUser: false) else {
             return call.fail(RPCStatus(.malformed))
         }
+
         // As in etcd, a client may send a hash instead of a password.
         hashAndPropose(
             call, InternalRaftRequest.FieldNumber.authUserChangePassword, request, addsUser: false,
@@ -74,10 +77,12 @@ final class AuthService {
                 requests.propose(call, fieldNumber: fieldNumber, body: $0)
             }
         }
+
         guard mustHash else { return propose(request) }
         guard request.password.count <= PasswordHasher.passwordBytesMax else {
             return call.fail(RPCStatus(.unknown, "bcrypt: password length exceeds 72 bytes"))
         }
+
         let hash = { [passwords, queue] in
             let password = request.password
             queue.run(for: call) {
@@ -92,6 +97,7 @@ final class AuthService {
                 }
             }
         }
+
         // Hashing is expensive, so the permission is checked first.
         guard authorization.isEnabled else { return hash() }
         requests.linearize { [authorization] error in
@@ -105,7 +111,7 @@ final class AuthService {
         }
     }
 
-    // MARK: Questions
+    // MARK: Queries
 
     func status(_ call: RPCCall) {
         respond(call) { [authorization, headers] _ throws(RequestError) in
@@ -134,6 +140,7 @@ final class AuthService {
         guard let name = (try? AuthNamesRequest(decoding: message))?.first else {
             return call.fail(RPCStatus(.malformed))
         }
+
         respond(call) { [authorization, headers] caller throws(RequestError) in
             if authorization.isEnabled, caller.name != name { try authorization.requireRoot(call) }
             guard let user = authorization.table.user(name) else { throw .auth(.userNotFound) }
@@ -146,11 +153,13 @@ final class AuthService {
         guard let name = (try? AuthNamesRequest(decoding: message))?.first else {
             return call.fail(RPCStatus(.malformed))
         }
+
         respond(call) { [authorization, headers] caller throws(RequestError) in
             let table = authorization.table
             if authorization.isEnabled, table.user(caller.name)?.roles.contains(name) != true {
                 try authorization.requireRoot(call)
             }
+
             guard let role = table.role(name) else { throw .auth(.roleNotFound) }
             // The role `root` allows everything, whatever it was granted.
             let everything = AuthPermission(type: AuthPermission.readWrite, rangeEnd: Bytes([0]))
@@ -160,7 +169,7 @@ final class AuthService {
         }
     }
 
-    /// Answers linearizably: runs `body` once this member has applied all changes that were acknowledged before the
+    /// Responds linearizably: runs `body` once this member has applied all changes that were acknowledged before the
     /// call.
     private func respond(_ call: RPCCall, _ body: @escaping (Caller) throws(RequestError) -> Bytes) {
         requests.linearize { [authorization] error in
@@ -186,9 +195,11 @@ final class AuthService {
             do throws(RequestError) {
                 if let error { throw error }
                 guard authorization.isEnabled else { throw .auth(.notEnabled) }
+
                 let table = authorization.table
                 guard let user = table.user(request.name) else { throw .auth(.authenticationFailed) }
                 if user.options.hasNoPassword { throw .auth(.passwordNotExpected) }
+
                 let caller = Caller(name: user.name, revision: table.revision)
                 queue.run(for: call) {
                     PasswordHasher.matches(request.password, user.password)
@@ -204,6 +215,7 @@ final class AuthService {
 
     private func giveToken(_ call: RPCCall, to caller: Caller, _ request: AuthenticateRequest) {
         guard case .jwt(let tokens) = self.tokens else { return giveSimpleToken(call, to: caller, request) }
+
         queue.run(for: call) {
             tokens.make(caller, now: Int64(WallClock.nanoseconds() / 1_000_000_000))
         } then: { [headers] token in
@@ -221,6 +233,7 @@ final class AuthService {
         let letters = Array("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ".utf8)
         var random = SystemRandomNumberGenerator()
         let prefix = Bytes((0..<16).map { _ in letters.randomElement(using: &random)! })
+
         let proposal = AuthenticateRequest(name: caller.name, simpleToken: prefix)
         requests.propose(
             fieldNumber: InternalRaftRequest.FieldNumber.authenticate, body: proposal.encoded()

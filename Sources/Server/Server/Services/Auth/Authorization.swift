@@ -57,11 +57,13 @@ final class Authorization {
     /// - Throws: `.auth(.invalidToken)`.
     func caller(of call: RPCCall) throws(RequestError) -> Caller {
         guard isEnabled else { return .anonymous }
+
         if let token = Self.token(of: call) { return try caller(withToken: token) }
         if let principal = call.principal as? Principal {
             guard case .user(let name) = principal else { return .cluster }
             return permissions.caller(named: name)
         }
+
         // The gateway's own certificate must not count as its client's. Source: etcd.
         return call.metadata("grpcgateway-accept") == nil ? caller(certifiedBy: call.connection) : .anonymous
     }
@@ -113,7 +115,10 @@ final class Authorization {
     /// Returns whether the call must wait, because this member has not yet applied the entry that created its token.
     func mustWait(_ call: RPCCall) -> Bool {
         guard case .simple = tokens, let token = Self.token(of: call) else { return false }
+
+        // A simple token ends with a dot and the index of the log entry that created it.
         guard let point = token.lastIndex(of: UInt8(ascii: ".")) else { return false }
+
         var index: UInt64 = 0
         for digit in token[(point + 1)...] {
             guard (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(digit) else { return false }

@@ -22,8 +22,10 @@ final class DeferredStream: RPCStreamHandler {
         self.open = open
     }
 
+    /// Ends the wait: opens the real handler, and passes it everything that the client has sent so far.
     func begin() {
         guard call.isLive else { return }
+
         handler = open()
         for message in messages where call.isLive { message.withUnsafeBytes { handler?.received(message: $0) } }
         messages = []
@@ -33,6 +35,7 @@ final class DeferredStream: RPCStreamHandler {
     func received(message: UnsafeRawBufferPointer) {
         if let handler { return handler.received(message: message) }
         guard bytes < Self.bytesMax else { return call.fail(RPCStatus(.tooManyRequests)) }
+
         bytes += message.count + Self.messageOverheadBytes
         messages.append(Bytes(copying: message))
     }

@@ -16,11 +16,13 @@ final class JSONWebTokens: Sendable {
                 "--auth-token: sign-method must be one of "
                     + SignatureKey.Algorithm.allCases.map(\.rawValue).joined(separator: ", "))
         }
+
         let lifetime = options["ttl"].flatMap { $0.isEmpty ? nil : $0 } ?? "5m"
         guard let duration = GoDuration(lifetime) else {
             throw ConfigurationError("--auth-token: invalid ttl \"\(lifetime)\"")
         }
         timeToLiveSeconds = duration.nanoseconds / 1_000_000_000
+
         do throws(TLSError) {
             key = try SignatureKey(
                 algorithm, privateKeyFile: options["priv-key"] ?? "", publicKeyFile: options["pub-key"] ?? "")
@@ -37,6 +39,7 @@ final class JSONWebTokens: Sendable {
             json.field("revision", caller.revision)
             json.field("username", String(decoding: caller.name.array, as: UTF8.self))
         }
+
         let header = Array("{\"alg\":\"\(key.algorithm.rawValue)\",\"typ\":\"JWT\"}".utf8)
         let signed = Base64.url.encode(header) + [UInt8(ascii: ".")] + Base64.url.encode(claims.bytes)
         guard let signature = key.sign(signed) else { return nil }
@@ -66,6 +69,7 @@ final class JSONWebTokens: Sendable {
     /// Decodes a base64 JSON object and returns its string and number fields; nil for malformed input.
     private static func values(_ text: ArraySlice<UInt8>) -> [String: Value]? {
         guard let bytes = Base64.url.decode(text) else { return nil }
+
         var json = JSONScanner(bytes)
         var values: [String: Value] = [:]
         do throws(JSONError) {
@@ -78,6 +82,7 @@ final class JSONWebTokens: Sendable {
                 }
             }
         } catch { return nil }
+
         return json.peek() == nil ? values : nil
     }
 }
@@ -98,6 +103,7 @@ struct KnownJWTs {
             let token = Bytes(copying: token)
             last = claims(of: token, tokens, now: now).map { (token, $0) }
         }
+
         guard let claims = last?.claims, now < claims.expiry else { return nil }
         return claims.caller
     }
@@ -105,6 +111,7 @@ struct KnownJWTs {
     private mutating func claims(of token: Bytes, _ tokens: JSONWebTokens, now: Int64) -> Claims? {
         if let known = callers[token] { return known }
         guard let read = tokens.read(token, now: now) else { return nil }
+
         if callers.count >= Self.countMax { callers = [:] }
         callers[token] = read
         return read
@@ -114,6 +121,7 @@ struct KnownJWTs {
     /// slower, because it is not vectorised.
     private func isSameSecret(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
         guard a.count == b.count else { return false }
+
         var difference: UInt8 = 0
         for position in 0..<a.count { difference |= a[position] ^ b[position] }
         return difference == 0

@@ -19,14 +19,15 @@ struct LeasePermissions {
         }
     }
 
-    /// Ends a call with the leader's answer, if the call's user may see the answer.
+    /// Ends a call with the leader's response, if the call's user may see the response.
     ///
-    /// - Parameter check: throws if the user may not see the answer. Runs after a linearizable read.
+    /// - Parameter check: throws if the user may not see the response. Runs after a linearizable read.
     func end(
         _ call: RPCCall, _ result: Result<Bytes, RPCStatus>,
         check: @escaping (RPCCall, UnsafeRawBufferPointer) throws(RequestError) -> Void
     ) {
         guard case .success(let answer) = result, authorization.isEnabled else { return call.end(result) }
+
         requests.linearize { [authorization] error in
             do throws(RequestError) {
                 if let error { throw error }
@@ -69,6 +70,7 @@ struct LeasePermissions {
                 if tag == .bytes(number) { elements.append(try reader.bytes()) } else { try reader.skip(tag) }
             }
         } catch { throw .malformed }
+
         for element in elements { try body(element) }
     }
 }

@@ -37,8 +37,10 @@ final class PasswordQueue {
                 startJobs()
             }
         }
+
         waiting.append(job)
         startJobs()
+
         guard waiting.count > Self.waitingMax else { return }
         waiting.removeLast()
         call.fail(RPCStatus(.tooManyRequests))

@@ -1,6 +1,6 @@
 /// The kind of token that users get when they authenticate: `--auth-token`.
 enum TokenKind: Sendable {
-    /// Random texts that the members remember.
+    /// Random strings that the members remember.
     case simple
     /// Signed JSON Web Tokens, which the members need not store.
     case jwt(JSONWebTokens)

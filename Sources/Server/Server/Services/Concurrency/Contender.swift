@@ -22,6 +22,7 @@ final class Contender {
     private let contest: Contest
     /// The error to report if the key is deleted before it becomes the oldest.
     private let lost: RPCStatus
+    /// True if `enter` has created the key, so that `withdraw` must delete it.
     private var isNew = false
     private var isWithdrawn = false
     /// The revision at which `enter` created or found the key.
@@ -58,9 +59,11 @@ final class Contender {
         guard let response = try? TxnResponseView(decoding: bytes) else {
             invariantFailed("a malformed internal response")
         }
+
         createRevision = response.header.revision
         entryRevision = response.header.revision
         isNew = response.succeeded
+
         guard !isNew, case .range(let range)? = response.responses.first, let existing = range.keyValues.first else {
             return Entry(header: response.header, existingValue: nil)
         }
@@ -80,6 +83,7 @@ final class Contender {
     /// Leaves the queue. The key is deleted if this contender has created it.
     func withdraw() {
         guard !isWithdrawn else { return }
+
         isWithdrawn = true
         action = nil
         line.take()?.leave(place, as: self)
@@ -89,7 +93,8 @@ final class Contender {
     private func removeKey() {
         guard isNew else { return }
         isNew = false
-        // A key that stayed would block all others, so it goes even if its user has lost the permission meanwhile.
+        // A key that stayed would block all others, so the server deletes it, even if its user has lost the permission
+        // meanwhile.
         client.acting(as: .server).change(key, createdAt: createRevision, to: nil, lease: 0) { _ in }
     }
 
@@ -103,7 +108,7 @@ final class Contender {
 
     private var place: WaitingLine.Place { WaitingLine.Place(key: key, revision: createRevision) }
 
-    /// Looks whether the key is alone. The read also proves that the user may see the other keys.
+    /// Checks whether the key is the only one in the queue. The read also proves that the user may see the other keys.
     ///
     /// - Parameter atEntry: reads at `entryRevision`, the only revision at which this key is known to exist.
     private func countKeys(atEntry: Bool = true) {
@@ -112,6 +117,7 @@ final class Contender {
                 key: start, rangeEnd: end, revision: atEntry ? entryRevision : 0, serializable: true, countOnly: true)
             client.acting(as: contest.user).unary(.range, request) { [self] result in
                 guard action != nil else { return }
+
                 switch result {
                 // The revision may have been compacted.
                 case .failure where atEntry: countKeys(atEntry: false)
@@ -137,7 +143,8 @@ final class Contender {
         }
     }
 
-    /// Asks the cluster whether the key still exists. A key that was deleted and created again has lost its place.
+    /// Asks the cluster whether the key still exists. A key that was deleted and created again has lost its position in
+    /// the queue.
     private func confirm() {
         key.withUnsafeBytes { key in
             client.acting(as: contest.user).unary(.range, RangeRequestView(key: key, keysOnly: true)) { [self] result in
@@ -155,7 +162,7 @@ final class Contender {
     }
 }
 
-/// What a call needs that waits for a lock or an election.
+/// The context of a call that waits for a lock or an election.
 struct Contest {
     let lines: WaitingLines
     /// The call's user, as it was identified when the call began; nil without one.

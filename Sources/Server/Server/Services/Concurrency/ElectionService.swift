@@ -27,6 +27,7 @@ struct ElectionService {
     func proclaim(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? ProclaimRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
         guard let leader = request.leader else { return call.fail(Self.missingKey) }
+
         let client = ServiceClient(for: call, dispatcher: dispatcher)
         client.lease(leader.lease) { result in
             let lease: Int64
@@ -34,6 +35,7 @@ struct ElectionService {
             case .success(let value): lease = value
             case .failure(let status): return call.fail(status)
             }
+
             client.change(leader.key, createdAt: leader.revision, to: request.value, lease: lease) { result in
                 call.end(
                     result.flatMap { change in
@@ -69,7 +71,7 @@ struct ElectionService {
 extension ServiceClient {
     /// The leader of an election at one revision.
     struct Leader {
-        /// The revision of the answer's header.
+        /// The revision of the response's header.
         let revision: Int64
         /// Nil without a leader.
         let key: Bytes?
@@ -84,6 +86,7 @@ extension ServiceClient {
         _ prefix: KeyPrefix, at revision: Int64 = 0, then action: @escaping (Result<Leader, RPCStatus>) -> Void
     ) {
         prefix.withBytes { start, end in
+            // The keys are sorted in ascending order (1) of their create revisions (2).
             let request = RangeRequestView(
                 key: start, rangeEnd: end, limit: 1, revision: revision, sortOrder: 1, sortTarget: 2,
                 serializable: revision > 0)

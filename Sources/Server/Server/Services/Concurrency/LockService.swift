@@ -66,6 +66,7 @@ final class ContestCall: RPCStreamHandler {
         call.watchEnd(with: self)
         client.lease(lease) { [self] result in
             guard let lease = succeed(result) else { return }
+
             let contender = Contender(name: name, lease: lease, lost: lost, client: client, contest: contest)
             self.contender = contender
             contender.enter(value: value) { [self] result in

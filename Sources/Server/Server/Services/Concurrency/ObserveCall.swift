@@ -11,7 +11,7 @@ import NIOCore
 final class ObserveCall: RPCStreamHandler {
     private let call: RPCCall
     private var client: ServiceClient
-    /// Replaces the token after the first read, because the stream may last longer.
+    /// The call's user, who replaces the token after the first read, because the stream may outlast the token.
     private var user: Principal?
     private var prefix: KeyPrefix?
     private var watch: LocalCall?
@@ -33,6 +33,7 @@ final class ObserveCall: RPCStreamHandler {
     /// - Parameter revision: the revision to read at; 0 for the current revision.
     private func findLeader(at revision: Int64) {
         guard let prefix else { return }
+
         stop()
         client.leader(prefix, at: revision) { [self] result in
             guard call.isLive else { return }
@@ -51,8 +52,10 @@ final class ObserveCall: RPCStreamHandler {
     /// Watches the leader's key, or all keys of the election while there is none.
     private func watch(_ leader: Bytes?, from revision: Int64) {
         guard let prefix else { return }
+
         self.leader = leader
         stop()
+
         let request = prefix.withBytes { start, end in
             (leader ?? prefix.start).withUnsafeBytes { key in
                 var request = WatchCreateRequestView()
@@ -62,6 +65,7 @@ final class ObserveCall: RPCStreamHandler {
                 return WatchRequestView.create(request).encoded()
             }
         }
+
         watch = client.open(.watch, [request]) { [self] in readWatch() }
     }
 
@@ -86,6 +90,7 @@ final class ObserveCall: RPCStreamHandler {
             findLeader(at: 0)
             return true
         }
+
         for event in response.events {
             guard let keyValue = event.keyValue else { continue }
             if event.isDelete {
@@ -94,9 +99,11 @@ final class ObserveCall: RPCStreamHandler {
                 findLeader(at: keyValue.modRevision)
                 return true
             }
+
             var header = response.header
             header.revision = keyValue.modRevision
             call.send(LeaderResponse(header: header, keyValue: keyValue).encoded().array)
+
             if leader == nil {
                 watch(Bytes(copying: keyValue.key), from: keyValue.modRevision + 1)
                 return true

@@ -27,7 +27,7 @@ final class ServiceClient {
         self.principal = principal
     }
 
-    /// A client that calls as `principal`, without a token; this client for nil.
+    /// Returns a client that calls as `principal`, without a token. Returns this client if `principal` is nil.
     func acting(as principal: Principal?) -> ServiceClient { principal.map { ServiceClient(self, as: $0) } ?? self }
 
     /// Makes a unary call.
@@ -49,16 +49,18 @@ final class ServiceClient {
         guard let method = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) }) else {
             invariantFailed("a service of this server is not known to it")
         }
+
         let call = LocalCall(
             method, to: dispatcher, eventLoop: eventLoop, metadata: metadata, connection: connection,
             responseReady: responseReady)
         call.principal = principal
+
         var rest = messages.makeIterator()
         call.begin { () throws(RPCStatus) -> Bytes? in rest.next() }
         return call
     }
 
-    /// Collects the answer of a unary call.
+    /// Collects the response of a unary call.
     private final class WholeResponse {
         var call: LocalCall?
         private var bytes: [UInt8] = []
@@ -92,8 +94,8 @@ extension ServiceClient {
         }
     }
 
-    /// Puts a value under a key, or deletes the key when the value is nil. Does nothing if the key is not the one that was
-    /// created at `revision`.
+    /// Puts a value under a key, or deletes the key when the value is nil. Does nothing if the key is not the one that
+    /// was created at `revision`.
     ///
     /// - Parameter action: is told whether the key was changed.
     func change(

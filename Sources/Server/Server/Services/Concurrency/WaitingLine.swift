@@ -8,10 +8,12 @@ import NIOCore
 final class WaitingLines {
     private var lines: [Bytes: WaitingLine] = [:]
 
-    /// The line of the keys with `prefix`. It exists as long as somebody waits in it.
+    /// Returns the queue of the keys with `prefix`. It exists as long as a client waits in it.
     func line(for prefix: KeyPrefix, client: ServiceClient) -> WaitingLine {
         if let line = lines[prefix.start] { return line }
-        // Users share the line, and each is checked by reads of its own.
+
+        // All users share the queue, so it reads as the server. `Contender` checks each user's permissions with
+        // separate reads.
         let line = WaitingLine(prefix, client: client.acting(as: .server)) { [weak self] in
             self?.lines[prefix.start] = nil
         }
@@ -45,9 +47,9 @@ final class WaitingLine {
     private var revision: Int64 = 0
     /// The creating revision of each key that exists.
     private var created: [Bytes: Int64] = [:]
-    /// The keys, the oldest first. Deleted ones stay for a while, but never at the front.
+    /// The keys, the oldest first. Deleted keys are removed lazily, but the first key always exists.
     private var order = Deque<Place>()
-    /// A client may wait with the same key in several calls.
+    /// The callbacks of the waiters, by key. A client may wait with the same key in several calls.
     private var waiters: [Place: [ObjectIdentifier: (Outcome) -> Void]] = [:]
     private var watch: LocalCall?
     private var isReading = false
@@ -69,9 +71,10 @@ final class WaitingLine {
         if waiters[place]?.isEmpty == true { release(place, .lost) }
     }
 
-    /// Releases the waiters at `place` if the known revision decides their wait.
+    /// Releases the waiters for `place` if, at `revision`, their key is deleted or is the oldest.
     private func judge(_ place: Place) {
         guard place.revision <= revision else { return }
+
         if created[place.key] != place.revision {
             release(place, .lost)
         } else if order.first?.revision == place.revision {
@@ -81,6 +84,7 @@ final class WaitingLine {
 
     private func release(_ place: Place, _ outcome: Outcome) {
         guard let actions = waiters.removeValue(forKey: place) else { return }
+
         if waiters.isEmpty {
             watch.take()?.cancel()
             onEmpty()
@@ -97,8 +101,10 @@ final class WaitingLine {
     /// Reads all keys. A local read suffices, because this member has all keys that are older than a waiter's.
     private func read() {
         guard !isReading else { return }
+
         (isReading, revision) = (true, 0)
         watch.take()?.cancel()
+
         prefix.withBytes { start, end in
             client.unary(.range, RangeRequestView(key: start, rangeEnd: end, serializable: true, keysOnly: true)) {
                 [self] result in
@@ -111,16 +117,20 @@ final class WaitingLine {
         }
     }
 
+    /// Rebuilds the queue from the response to `read`, and watches for later changes while clients still wait.
     private func follow(_ response: UnsafeRawBufferPointer) {
         guard let range = try? RangeResponseView(decoding: response) else {
             invariantFailed("a malformed internal response")
         }
+
         let places = range.keyValues.map { Place(key: Bytes(copying: $0.key), revision: $0.createRevision) }
         created = Dictionary(uniqueKeysWithValues: places.map { ($0.key, $0.revision) })
         order = Deque(places.sorted { $0.revision < $1.revision })
         revision = range.header.revision
+
         for place in Array(waiters.keys) { judge(place) }
         guard !waiters.isEmpty else { return }
+
         let request = prefix.withBytes { start, end in
             var request = WatchCreateRequestView()
             (request.key, request.rangeEnd, request.startRevision) = (start, end, revision + 1)
@@ -142,8 +152,10 @@ final class WaitingLine {
         guard let response = try? WatchResponseView(decoding: bytes) else {
             invariantFailed("a malformed internal response")
         }
+
         // The history has been compacted.
         guard !response.canceled else { return read() }
+
         var changed: [Place] = []
         for event in response.events {
             guard let keyValue = event.keyValue else { continue }
@@ -155,8 +167,11 @@ final class WaitingLine {
                 order.append(Place(key: key, revision: keyValue.createRevision))
             }
         }
+
+        // Removing all deleted keys only when they are the majority keeps the amortised cost constant.
         if order.count > 2 * created.count { order.removeAll { created[$0.key] != $0.revision } }
         while let first = order.first, created[first.key] != first.revision { order.removeFirst() }
+
         // One transaction can create several keys. None of them is older than another.
         changed += order.prefix { $0.revision == order.first?.revision }
         for place in changed { judge(place) }

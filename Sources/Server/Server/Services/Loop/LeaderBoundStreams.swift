@@ -7,8 +7,9 @@ import Synchronization
 
 /// Calls of clients that ask for an error when the leader is lost. Source: docs/internals/etcd-behaviour.md, section 1.
 ///
-/// A follower of etcd believes in a dead leader for an election timeout, so its clients hardly ever see the election.
-/// This member learns of the death at once, and holds new calls for that long instead.
+/// A follower of etcd notices a dead leader only after an election timeout, so its clients hardly ever see the
+/// election. This member notices it at once. To hide the election too, it holds new calls for up to an election
+/// timeout.
 ///
 /// Owner: the event loop.
 final class LeaderBoundStreams {
@@ -35,10 +36,11 @@ final class LeaderBoundStreams {
     /// Holds a call that has found no leader, and runs `resume` when there is one. Fails the call when the leader has
     /// been lost for an election timeout.
     func hold(_ call: RPCCall, then resume: @escaping () -> Void) {
-        // The time is 0 if a leader has come since the caller looked. `release` then follows.
+        // `leaderlessSince` is 0 if a leader was elected after the caller's check. A call of `release` then follows.
         let (since, now) = (raft.leaderlessSince.load(ordering: .relaxed), clock.now())
         let end = (since == 0 ? now : since) + electionNanoseconds
         guard now < end else { return call.fail(RPCStatus(.noLeader)) }
+
         let timer = call.eventLoop.scheduleTask(in: .nanoseconds(Int64(end - now))) {
             if call.isLive { call.fail(RPCStatus(.noLeader)) }
         }
@@ -48,6 +50,7 @@ final class LeaderBoundStreams {
     /// Resumes the held calls if a leader is known. Called when the leader changes.
     func release() {
         guard !held.isEmpty, raft.leader.load(ordering: .relaxed) != 0 else { return }
+
         let released = held
         held = []
         for waiter in released {
@@ -64,8 +67,10 @@ final class LeaderBoundStreams {
     func tick() {
         held.removeAll { !$0.call.isLive }
         calls.removeAll { !$0.isLive }
+
         let since = raft.leaderlessSince.load(ordering: .relaxed)
         guard !calls.isEmpty, since != 0, clock.now() > since + 3 * electionNanoseconds else { return }
+
         let ended = calls
         calls = []
         for call in ended { call.fail(RPCStatus(.noLeader)) }

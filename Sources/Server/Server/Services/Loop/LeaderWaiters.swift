@@ -30,6 +30,7 @@ final class LeaderWaiters {
     /// several times a second.
     func release() {
         guard !waiters.isEmpty else { return }
+
         let leader = MemberID(raft.leader.load(ordering: .relaxed))
         let now = NIODeadline.now()
         let ended = waiters.filter { $0.member == leader || $0.deadline <= now }

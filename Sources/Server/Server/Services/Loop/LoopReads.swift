@@ -22,7 +22,7 @@ final class LoopReads {
     private struct Read {
         let job: ReadJob
         let weight: Int
-        /// Both nil once the read is cancelled.
+        /// Both closures are nil once the read is cancelled.
         var isWanted: (() -> Bool)?
         var finish: ((_ refusal: RequestError?) -> Void)?
     }
@@ -76,6 +76,7 @@ final class LoopReads {
             let refusal: RequestError = isStopped ? .stopped : .tooManyRequests
             return inbox.eventLoop.assumeIsolated().execute { if isWanted() { then(.failure(refusal)) } }
         }
+
         let outcome = Outcome<Value>()
         nextID += 1
         let job = ReadJob(id: nextID, inbox: inbox) { reader in
@@ -83,6 +84,7 @@ final class LoopReads {
                 outcome.result = .failure(error)
             }
         }
+
         let weight = min(max(bytes, Self.weightBytes.lowerBound), Self.weightBytes.upperBound)
         let read = Read(job: job, weight: weight, isWanted: isWanted) { [self] refusal in
             if let refusal { return then(.failure(refusal)) }
@@ -93,6 +95,7 @@ final class LoopReads {
             case nil: invariantFailed("a read that is wanted was skipped")
             }
         }
+
         lane.waiting.append(read)
         scheduleSubmit()
     }
@@ -135,10 +138,11 @@ final class LoopReads {
             lane.runningBytes -= read.weight
             if read.isWanted?() == true { read.finish?(nil) }
         }
+
         if !disk.waiting.isEmpty || !memory.waiting.isEmpty { scheduleSubmit() }
     }
 
-    /// Frees the places of cancelled calls. Called several times a second.
+    /// Drops the reads of cancelled calls. Called several times a second.
     func tick() {
         for lane in [disk, memory] {
             lane.waiting.removeAll { $0.isWanted?() != true }
@@ -178,6 +182,7 @@ final class LoopReads {
             lane.runningBytes += read.weight
             jobs.append(read.job)
         }
+
         if !jobs.isEmpty { lane.pool.submit(jobs) }
     }
 }

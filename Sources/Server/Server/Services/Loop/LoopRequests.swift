@@ -10,15 +10,15 @@ import MartletWire
 import NIOCore
 import Synchronization
 
-/// Sends requests of one event loop to the replica and the state machine, and receives their answers. `PendingRequests`
-/// makes the decisions.
+/// Sends requests of one event loop to the replica and the state machine, and receives their responses.
+/// `PendingRequests` makes the decisions.
 ///
 /// Owner: the event loop.
 final class LoopRequests {
     /// The interval of the checks for room while proposals wait. It is shorter than a commit of the store.
     private static let backlogInterval = TimeAmount.milliseconds(2)
 
-    /// The receiver of an answer.
+    /// The receiver of a response.
     private enum Waiter {
         /// Receives the response message unchanged.
         case call(RPCCall)
@@ -40,7 +40,7 @@ final class LoopRequests {
     private var watchesBacklog = false
 
     /// - Parameters:
-    ///   - reads: reads the rows for answers of transactions.
+    ///   - reads: reads the rows for responses of transactions.
     ///   - slowReads: counts reads that wait long for their index.
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
@@ -62,7 +62,7 @@ final class LoopRequests {
     var isStopping: Bool { path.isStopping }
     private var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
 
-    /// The time that a request may wait for its answer.
+    /// The time that a request may wait for its response.
     var timeout: TimeAmount { .nanoseconds(Int64(pending.limits.timeoutNanoseconds)) }
 
     /// Returns an ID that no other request or lease has.
@@ -96,6 +96,7 @@ final class LoopRequests {
         let id = pending.makeID()
         let payload = InternalRaftRequest.encode(
             id: id, fieldNumber: fieldNumber, body: body, userName: caller.name, authRevision: caller.revision)
+
         let error = pending.propose(Proposal(id: id, payload: payload), for: waiter, through: path, now: now)
         if pending.hasBacklog, !watchesBacklog { watchBacklog() }
         return error
@@ -110,7 +111,7 @@ final class LoopRequests {
         }
     }
 
-    /// Proposes a change of the membership. The answer is the API's response.
+    /// Proposes a change of the membership. `action` receives the encoded response for the client.
     func proposeChange(_ change: MemberTable.Change, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
         let id = pending.makeID()
         guard path.send(.change(MemberChange(requestID: id, change))) else {
@@ -131,9 +132,9 @@ final class LoopRequests {
     /// Wakes an idle replica, so that its next tick is not late.
     func wakeReplica() { path.inboxes.replica.wake() }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// Handles the answers from other threads.
+    /// Handles the responses from other threads.
     func receive(_ content: LoopInbox.Content) {
         for applied in content.outcomes { receive(applied) }
         for (id, error) in content.refusals { end(id, .failure(error)) }
@@ -154,6 +155,7 @@ final class LoopRequests {
 
     private func end(_ id: UInt64, _ result: Result<Bytes, RequestError>) {
         guard let waiter = pending.end(id) else { return }
+
         switch result {
         case .failure(let error): fail(waiter, error)
         case .success(let bytes):
@@ -177,6 +179,7 @@ final class LoopRequests {
     func tick() {
         let now = now
         while let (waiter, error) = pending.nextExpired(now: now) { fail(waiter, error) }
+
         let count = pending.newSlowReads(patience: ServerMetrics.slowReadIndexNanoseconds, now: now)
         guard count > 0 else { return }
         slowReads.add(count)

@@ -9,6 +9,7 @@ import Synchronization
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
+    /// With more lagging watchers than this, a turn of the hub may take long, and is left to `LongWork`.
     private static let promptWatchersMax = 16
 
     private let inbox: LoopInbox
@@ -18,7 +19,7 @@ final class LoopWatches {
     private let clock = SystemClock()
     private let failStop: FailStop
     private var hub: WatchHub!
-    /// Within `withTurnAtOnce`: whether the hub has asked for a turn. Otherwise nil.
+    /// Whether the hub has asked for a turn during `withTurnAtOnce`; nil outside that function.
     private var owesTurn: Bool?
     /// Functions that end the open streams with a status, by the identity of the sink.
     private var streams: [ObjectIdentifier: (RPCStatus) -> Void] = [:]
@@ -33,6 +34,7 @@ final class LoopWatches {
         self.store = store
         self.applied = applied
         failStop = reads.failStop
+
         let later: StoreWatchSource.Later = { [weak self] read, done in
             reads.run(.disk, bytes: .max, bypassesLimit: true, while: { self != nil }) { (reader) throws(StoreError) in
                 read(reader)
@@ -41,17 +43,20 @@ final class LoopWatches {
                 if case .success = result { self?.withTurnAtOnce(done) }
             }
         }
+
         let source = StoreWatchSource(store: store, reader: reads.reader, later: later, identity: identity)
         hub = WatchHub(source: source, configuration: configuration, random: random) { [unowned self] in
             if owesTurn == nil { work.add(turn) } else { owesTurn = true }
         }
     }
 
-    /// Runs `body`, and at once the turn that it asks for if few watchers lag. An update of a key whose previous value
-    /// is on the disk needs two turns, and `LongWork` would add a timer and a wake-up to each.
+    /// Runs `body`. If the hub asks for a turn meanwhile and few watchers lag, runs that turn immediately. An update of
+    /// a key whose previous value is on the disk needs two turns, and `LongWork` would add a timer and a wake-up to
+    /// each.
     private func withTurnAtOnce(_ body: () -> Void) {
         owesTurn = false
         body()
+
         guard owesTurn.take() == true else { return }
         if hub.counters.slowWatchers <= Self.promptWatchersMax { turn() } else { work.add(turn) }
     }
@@ -77,7 +82,7 @@ final class LoopWatches {
         inbox.setWantsRevisions(!streams.isEmpty)
     }
 
-    /// Lets a stream handle a request. Brings the hub up to date first, because a progress answer must include all
+    /// Lets a stream handle a request. Brings the hub up to date first, because a progress response must include all
     /// revisions.
     func handleRequest(_ handle: () -> WatchRequestOutcome) -> WatchRequestOutcome {
         catchUp()

@@ -3,13 +3,13 @@ import MartletStateMachine
 import MartletTransport
 import NIOCore
 
-/// An answer whose rows are read while the client takes it.
+/// A response whose rows are read while the client takes it.
 protocol PinnedResponse: AnyObject {
-    /// True while the answer is being sent.
+    /// True while the response is being sent.
     var isLive: Bool { get }
     /// The client's connection, if it is known.
     var connection: ConnectionInfo? { get }
-    /// Ends the answer because the history that it reads is to be removed.
+    /// Ends the response because the history that it reads is to be removed.
     func endCompacted()
 }
 
@@ -19,9 +19,9 @@ extension RPCCall: PinnedResponse {
 
 /// Bounds the time for which slow clients keep history from being removed.
 ///
-/// A large answer is read in slices, all at one revision. Compaction removes nothing that such an answer still needs,
-/// so a client that does not read would keep the history for ever. Therefore a client has a limited time for the rest
-/// of its answer. The time begins when a compaction passes the revision of the answer.
+/// A large response is read in slices, all at one revision. Compaction removes nothing that such a response still
+/// needs, so a client that does not read would keep the history for ever. Therefore a client has a limited time for the
+/// rest of its response. The time begins when a compaction passes the revision of the response.
 ///
 /// Owner: the event loop.
 final class PinnedResponses {
@@ -29,35 +29,36 @@ final class PinnedResponses {
         let answer: any PinnedResponse
         let revision: Int64
         let length: Int
-        /// The time at which the answer is aborted; nil until a compaction passes its revision.
+        /// The time at which the response is aborted; nil until a compaction passes its revision.
         var deadline: NIODeadline?
     }
 
-    /// The base time that a client gets to read the rest of its answer.
+    /// The base time that a client gets to read the rest of its response.
     static let time = TimeAmount.minutes(2)
-    /// The slowest rate that a client may read at. The answer's size divided by this rate is added to `time`.
+    /// The slowest rate that a client may read at. The response's size divided by this rate is added to `time`.
     static let bytesPerSecondMin = 1 << 20
 
     private var entries: [Entry] = []
 
-    /// Tracks an answer until it has ended.
+    /// Tracks a response until it has ended.
     ///
     /// - Parameters:
     ///   - revision: the revision at which the rows are read. If it is unknown, pass 0, and any compaction starts the
     ///     time limit.
-    ///   - length: bytes of the whole answer.
+    ///   - length: bytes of the whole response.
     func add(_ answer: any PinnedResponse, revision: Int64, length: Int) {
         entries.append(Entry(answer: answer, revision: revision, length: length))
     }
 
-    /// The connections of the clients whose answers a compaction has passed.
+    /// The connections of the clients whose responses a compaction has passed.
     var lateReaders: [ConnectionInfo] {
         entries.filter { $0.deadline != nil && $0.answer.isLive }.compactMap { $0.answer.connection }
     }
 
-    /// Ends the answers whose time is over. Called several times a second.
+    /// Ends the responses whose time is over. Called several times a second.
     func tick(compactRevision: Int64, now: NIODeadline = .now()) {
         entries.removeAll { !$0.answer.isLive }
+
         for index in entries.indices where entries[index].revision < compactRevision {
             if let deadline = entries[index].deadline {
                 if now >= deadline { entries[index].answer.endCompacted() }

@@ -25,6 +25,7 @@ final class ReplicaPath: RequestPath {
     func send(_ event: ReplicaEvent) -> Bool {
         let replica = inboxes.replica
         guard replica.admitsGuests else { return replica.push(event) }
+
         // The turn runs after the loop has read its sockets, so that their requests share one append.
         if !isTurnScheduled {
             isTurnScheduled = true
@@ -33,6 +34,7 @@ final class ReplicaPath: RequestPath {
                 replica.runTurnOrWake()
             }
         }
+
         return replica.push(event, wakesOwner: false)
     }
 }

@@ -3,7 +3,7 @@ import MartletPrimitives
 import MartletTransport
 import Synchronization
 
-/// Physical compactions, which are answered when the compacted revisions are removed. Owner: the event loop.
+/// The calls for physical compactions, which wait until the compacted revisions are removed. Owner: the event loop.
 final class SweepWaiters {
     private let store: Store
     private let inboxes: Inboxes
@@ -14,16 +14,17 @@ final class SweepWaiters {
         self.inboxes = inboxes
     }
 
-    /// Answers the compaction at `revision` once its removals are done.
+    /// Responds to the compaction at `revision` once its removals are done.
     func add(_ revision: Int64, _ call: RPCCall, response: Bytes) {
         // The first write has revision 2, so there is nothing to remove before it.
         guard revision > 1, store.numbers().sweptRevision < revision else { return call.reply(response) }
+
         waiters.append((revision, call, response))
         inboxes.wantsCommit.store(true, ordering: .releasing)
         inboxes.backendSignal.raise()
     }
 
-    /// Answers the compactions up to `revision`, whose removals are done.
+    /// Responds to the compactions up to `revision`, whose removals are done.
     func release(through revision: Int64) {
         for waiter in waiters where waiter.revision <= revision { waiter.call.reply(waiter.response) }
         waiters.removeAll { $0.revision <= revision }
