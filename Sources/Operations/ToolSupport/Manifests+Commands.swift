@@ -1,6 +1,6 @@
 package import RemoteStore
 
-/// The library's manifests and kinds, with the errors of a command.
+/// Converts the library's errors about manifests into errors with exit codes.
 extension CommandError {
     package init(_ error: ManifestError) {
         switch error.code {

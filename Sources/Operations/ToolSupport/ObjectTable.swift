@@ -17,9 +17,11 @@ package struct ObjectTable {
         for row in rows {
             Self.widen(&widths, for: row)
         }
+
         return rows.map { Self.line($0, widths) }.joined()
     }
 
+    /// Increases the widths of the columns so that the cells of one row fit.
     package static func widen(_ widths: inout [Int], for cells: [String]) {
         for (column, cell) in cells.enumerated() where cell.count <= columnWidthMax {
             widths[column] = max(widths[column], cell.count)
@@ -51,7 +53,7 @@ package struct ObjectRow: Sendable {
     let creationSeconds: Int64?
     let encryption: Encryption?
 
-    /// An encrypted object has its name, namespace and kind from its key.
+    /// An encrypted value cannot be decoded, so the name, namespace and kind of such an object come from its key.
     package init(_ object: OpaqueObject, of resource: Resource) {
         let header = object.header
         encryption = Encryption(object.bytes)
@@ -84,7 +86,7 @@ package struct ObjectRow: Sendable {
         return age(max(0, now - seconds))
     }
 
-    /// A duration in seconds as one or two units, in kubectl's form.
+    /// Formats a duration in seconds with one or two units, as kubectl does.
     package static func age(_ seconds: Int64) -> String {
         let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400)
         if seconds < 120 { return "\(seconds)s" }

@@ -12,10 +12,11 @@ package enum Output {
         set { failure.store(newValue, ordering: .relaxed) }
     }
 
-    /// From now on, the process goes on if nobody reads its output. For a command that must not end halfway.
+    /// Ignores failed writes from now on, as after the reader has closed the pipe. A command calls this if it must not
+    /// exit halfway.
     package static func outliveReader() { endsWithReader.store(false, ordering: .relaxed) }
 
-    /// Writes raw bytes to stdout, for etcdctl's formats. Ends the process if the reader has closed the pipe.
+    /// Writes raw bytes to stdout, for etcdctl's formats. Exits if the reader has closed the pipe.
     package static func write(_ bytes: [UInt8]) { write(bytes, to: 1) }
 
     /// Writes a text of our own formats to stdout, with control characters escaped.
@@ -43,7 +44,7 @@ package enum Output {
 
 /// Reads standard input by lines or as a whole. It buffers input, so one instance must read all lines.
 package struct StandardInput {
-    /// The limit of a line, and of input that is read as a whole. More ends the process with an error.
+    /// The maximum size of a line, and of input that is read as a whole. Beyond it, the process exits with an error.
     private static let bytesMax = 256 << 20
 
     /// The input that has been read and not returned.
@@ -60,6 +61,7 @@ package struct StandardInput {
                 defer { buffer = buffer[(newline + 1)...] }
                 return line + buffer[..<newline]
             }
+
             if isAtEnd { return nil }
             line += buffer
             Self.checkSize(line, "a line of standard input")

@@ -4,6 +4,7 @@ package struct TableWriter {
     private static let wrapColumns = 30
 
     private let headings: [String]
+    /// Each row is a list of cells, and each cell is a list of wrapped lines.
     private var rows: [[[String]]] = []
 
     /// Makes a table with these headings, which are printed unchanged.
@@ -23,6 +24,7 @@ package struct TableWriter {
                 if lines.count > 1 { widths[column] = max(widths[column], Self.wrapColumns) }
             }
         }
+
         let rule = "+" + widths.map { String(repeating: "-", count: $0 + 2) }.joined(separator: "+") + "+\n"
         var text = rule + "|"
         for (column, heading) in headings.enumerated() {
@@ -30,6 +32,7 @@ package struct TableWriter {
             text += " " + Self.blanks(gap / 2) + heading + Self.blanks(gap - gap / 2) + " |"
         }
         text += "\n" + rule
+
         for row in rows {
             for line in 0..<(row.map(\.count).max() ?? 0) {
                 text += "|"
@@ -51,8 +54,12 @@ package struct TableWriter {
         guard cell.unicodeScalars.count > wrapColumns else { return [cell] }
         let words = cell.split(separator: " ").map(String.init)
         guard words.count > 1 else { return [cell] }
+
         let lengths = words.map(\.unicodeScalars.count)
         let limit = max(wrapColumns, lengths.max() ?? 0)
+
+        // `cost[i]` is the lowest cost of wrapping the words from `i` on. In that wrapping, the second line begins with
+        // the word `next[i]`.
         var cost = [Int](repeating: 0, count: words.count + 1)
         var next = [Int](repeating: words.count, count: words.count)
         for start in stride(from: words.count - 1, through: 0, by: -1) {
@@ -68,6 +75,7 @@ package struct TableWriter {
                 }
             }
         }
+
         var lines: [String] = []
         var start = 0
         while start < words.count {

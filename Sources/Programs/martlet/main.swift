@@ -1,3 +1,4 @@
+// martlet is the server's binary. It only collects the arguments and the environment, and passes them to `ServerMain`.
 import Glibc
 import MartletIOInterfaces
 import MartletServer
@@ -13,4 +14,5 @@ while let text = entry.pointee {
     if pair.count == 2 { environment[String(pair[0])] = String(pair[1]) }
     entry += 1
 }
+
 ServerMain.run(arguments: ProcessArguments.words, environment: environment)

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Glibc
 import MartletToolSupport
 
-/// A command that the tool runs for its user.
+/// Runs a command of the user as a child process, for `watch` and `lock`.
 enum ChildCommand {
     /// Runs a command from `PATH` with additional environment variables. Returns its exit status, or 128 plus the
     /// number of the signal that ended it.
@@ -43,6 +43,8 @@ enum ChildCommand {
         var status: Int32 = 0
         let result = waitpid(child, &status, waits ? 0 : WNOHANG)
         if result == 0 || result < 0 && errno == EINTR { return nil }
+
+        // This decodes the status like the macros WTERMSIG and WEXITSTATUS, which Swift does not import.
         let signal = status & 0x7f
         return signal == 0 ? status >> 8 & 0xff : 128 + signal
     }

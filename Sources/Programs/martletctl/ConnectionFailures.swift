@@ -16,7 +16,8 @@ enum ConnectionFailures {
     private static let failures = NIOLockedValueBox<[Failure]>([])
     private static let printsAtOnce = NIOLockedValueBox(false)
 
-    /// For a command that retries for ever, and so never comes to its error.
+    /// Prints new failures at once from now on. This is for a command that retries forever, and so never reports an
+    /// error.
     static func printAsTheyHappen() { printsAtOnce.withLockedValue { $0 = true } }
 
     /// Stores the latest failure of an endpoint. A timeout does not replace an earlier reason, because a timeout is
@@ -31,6 +32,7 @@ enum ConnectionFailures {
                 failures.append(Failure(endpoint: name, reason: error.message))
             }
         }
+
         if printsAtOnce.withLockedValue({ $0 }) { printNew() }
     }
 
@@ -40,7 +42,7 @@ enum ConnectionFailures {
         failures.withLockedValue { $0.removeAll { $0.endpoint == name } }
     }
 
-    /// Prints the failures to stderr, unless `error` is the answer of a server.
+    /// Prints the failures to stderr, unless `error` comes from a server, which proves that a connection worked.
     static func explain(_ error: CommandError) {
         if !error.message.hasPrefix("etcdserver: ") { printNew() }
     }
@@ -51,10 +53,13 @@ enum ConnectionFailures {
             defer { for index in failures.indices { failures[index].isPrinted = true } }
             return failures.filter { !$0.isPrinted }
         }
+
         for failure in new {
             Output.error("cannot connect to \(failure.endpoint): \(failure.reason)")
             Output.error("  " + advice(for: failure.reason))
         }
+
+        // The host's record exists but is unreadable, so the command could not use the endpoint that it names.
         if !new.isEmpty, !standsInForEtcd, access(HostRecord.path, F_OK) == 0, access(HostRecord.path, R_OK) != 0 {
             Output.error("  To reach the member of this host, run the command with sudo.")
         }

@@ -102,7 +102,8 @@ struct GlobalOptions: ParsableArguments, Sendable {
         throw .failure("trying to send message larger than max (\(bytes) vs. \(maxRequestBytes))")
     }
 
-    /// Clients ignore a password in a URL, and only etcdctl's output repeats it.
+    /// Masks the password in a URL, so that it is not printed. This is safe, because the client ignores such a
+    /// password.
     private static func withoutPassword(_ url: String) -> String {
         guard url.hasPrefix("http"), let at = url.lastIndex(of: "@") else { return url }
         let colons: [String.Index] = url[..<at].indices.filter { url[$0] == ":" }
@@ -113,14 +114,16 @@ struct GlobalOptions: ParsableArguments, Sendable {
     func endpointList() throws(CommandError) -> [String] {
         if discoverySRV.isEmpty {
             let list = endpoints.split(separator: ",").map(\.trimmed).filter { !$0.isEmpty }
-            // A check of no endpoint would pass.
+            // An empty list is an error, because a health check of no endpoints would pass.
             if list.isEmpty { throw CommandError(.badConnection, "etcdclient: no available endpoints") }
             return standsInForEtcd ? list : list.map(Self.withoutPassword)
         }
+
         let records: [ServiceRecord]
         do throws(NameLookup.Failure) {
             records = try NameLookup.servers(of: .clients, name: discoverySRVName, domain: discoverySRV)
         } catch { throw .failure(error.description) }
+
         var list: [String] = []
         for url in records.map(\.url) {
             if url.isSecure || insecureDiscovery {

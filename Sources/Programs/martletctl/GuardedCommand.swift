@@ -6,7 +6,8 @@ import MartletToolSupport
 import MartletTransport
 import Synchronization
 
-/// The receiver of relayed signals, as `kill` takes it. This is a global, because a signal handler cannot capture context.
+/// The process that receives relayed signals, or its process group as a negative number. This is a global, because a
+/// signal handler cannot capture context.
 private let relayTarget = Atomic<pid_t>(0)
 
 /// Runs a command that must not outlive a lock.
@@ -19,13 +20,16 @@ enum GuardedCommand {
     /// Returns the command's exit status, or nil after it was stopped because `isLost` returned true. The signals that
     /// would end this process go to the command meanwhile.
     static func run(_ command: [String], variables: [String: String], isLost: () -> Bool) async throws -> Int32? {
-        // A group of its own lets a signal reach all its processes, but would cut the command off from a terminal.
+        // A separate process group lets a signal reach all of the command's processes, but would cut the command off
+        // from the terminal. The command therefore gets its own group only if there is no terminal.
         let terminal = open("/dev/tty", O_RDONLY)
         if terminal >= 0 { close(terminal) }
+
         var lifeline: [Int32] = [-1, -1]
         guard pipe(&lifeline) == 0 else { throw CommandError.failure("pipe: \(errorText(errno))") }
         defer { for descriptor in lifeline { close(descriptor) } }
         _ = fcntl(lifeline[1], F_SETFD, FD_CLOEXEC)
+
         let child = try ChildCommand.start(command, variables: variables, inOwnGroup: terminal < 0)
         let target = terminal < 0 ? -child : child
 
@@ -51,15 +55,16 @@ enum GuardedCommand {
 
     private static let relay: @convention(c) (Int32) -> Void = { number in
         let target = relayTarget.load(ordering: .relaxed)
-        // A terminal sends its signals to the command itself.
+        // A command that shares this process's group gets SIGINT and SIGQUIT directly from the terminal.
         if target < 0 || number == SIGTERM || number == SIGHUP { kill(target, number) }
     }
 
-    /// Ends the command and the processes that it has started.
+    /// Sends SIGTERM to the command and its descendants, and SIGKILL to those that still run after the grace period.
     private static func stop(_ child: pid_t, target: pid_t) async throws {
         var family = runningFamily(of: [child])
         kill(target, SIGTERM)
         for process in family where process != child && -getpgid(process) != target { kill(process, SIGTERM) }
+
         var isReaped = false
         for _ in 0..<Int(grace / .milliseconds(50)) {
             try await Task.pause(for: .milliseconds(50))
@@ -67,26 +72,30 @@ enum GuardedCommand {
             family = runningFamily(of: family)
             if isReaped, family.isEmpty, target > 0 || kill(target, 0) != 0 { return }
         }
+
         if !isReaped || target < 0 { kill(target, SIGKILL) }
         for process in family { kill(process, SIGKILL) }
         if !isReaped { _ = ChildCommand.exitStatus(of: child, waits: true) }
     }
 
-    /// Those of the processes that still run, and their descendants. Empty without `/proc`.
+    /// Returns the given processes that are still running, together with their descendants; empty without `/proc`.
     private static func runningFamily(of processes: Set<pid_t>) -> Set<pid_t> {
         let files = SystemFileSystem()
         var children: [pid_t: [pid_t]] = [:]
         var open: [pid_t] = []
+
         for process in ((try? files.list("/proc")) ?? []).compactMap({ pid_t($0) }) {
             guard let stat = try? files.open("/proc/\(process)/stat", .readOnly).read(count: 512, at: 0).array,
                 let nameEnd = stat.lastIndex(of: UInt8(ascii: ")"))
             else { continue }
-            // The state and the parent follow the name.
+            // The process's state and its parent's ID follow its name, which is in parentheses and may contain any
+            // character.
             let fields = String(decoding: stat[nameEnd...].dropFirst(), as: UTF8.self).split(separator: " ")
             guard fields.count > 1, fields[0] != "Z", let parent = pid_t(fields[1]) else { continue }
             children[parent, default: []].append(process)
             if processes.contains(process) { open.append(process) }
         }
+
         var family: Set<pid_t> = []
         while let process = open.popLast() {
             if family.insert(process).inserted { open += children[process] ?? [] }

@@ -6,7 +6,15 @@ import MartletTransport
 
 /// The client tool: etcdctl's commands with etcdctl's flags, output and exit codes, and commands on Kubernetes objects.
 ///
+/// `ArgumentForm` first converts the command line from etcdctl's syntax and adds the defaults of the environment and
+/// the host. ArgumentParser then runs one of the commands in `commandGroups`.
+///
 /// Owner thread: a command runs in one task; its connections belong to NIO's event loops.
+///
+/// Invariants:
+/// - Released commands, flags, exit codes and machine-readable output do not change.
+/// - A flag takes precedence over its environment variable, and the variable over the host's default.
+/// - A `CommandError` with an empty message means that the command has already printed the reason.
 struct Martletctl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: ToolName.current.rawValue,
@@ -23,14 +31,17 @@ struct Martletctl: AsyncParsableCommand {
         // Ignores SIGPIPE, so that a closed pipe (`martletctl get ... | head`) causes a write error and does not kill
         // the process.
         signal(SIGPIPE, SIG_IGN)
+
         var advice = ""
         let line = RawText.commandLine()
-        // For `diff`, 1 means only that there is a difference.
+        // `diff` reserves the exit code 1 for a difference, so its failures exit with 2.
         if DiffCommand.isMeant(by: line) { Output.failureCode = 2 }
+
         do {
             let form = try ArgumentForm(line, host: OwnHost(), environment: Environment.value)
             advice = form.advice
             for (name, value) in form.variables { setenv(name, value, 0) }
+
             var command = try parseAsRoot(form.arguments)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
@@ -48,6 +59,7 @@ struct Martletctl: AsyncParsableCommand {
             Output.error("Error: \(error)")
             return Output.failureCode
         } catch {
+            // ArgumentParser throws not only for wrong arguments, but also for `--help` and `--version`.
             let text = fullMessage(for: error)
             if exitCode(for: error).isSuccess {
                 let footer = text.contains("USAGE:") ? "\nGlobal options: see `martletctl options`.\n" : "\n"

@@ -50,6 +50,7 @@ extension GlobalOptions {
     /// The settings of a client for these options.
     func clientConfiguration(endpoints texts: [String]? = nil) throws(CommandError) -> EtcdClient.Configuration {
         try checkRefused()
+
         var endpoints: [Endpoint] = []
         let list = if let texts { texts } else { try endpointList() }
         for text in list {
@@ -57,23 +58,27 @@ extension GlobalOptions {
             endpoints.append(endpoint)
         }
         guard !endpoints.isEmpty else { throw CommandError(.badConnection, "etcdclient: no available endpoints") }
+
         var configuration = EtcdClient.Configuration(endpoints: endpoints)
         configuration.tls = try tlsConfiguration(endpoints)
-        // Without a limit of its own, connecting may take the time of the command.
+        // Without a dial timeout, the command's timeout also limits connecting.
         configuration.dialTimeout = .nanoseconds(
             (dialTimeout.nanoseconds > 0 ? dialTimeout : commandTimeout).nanoseconds)
         configuration.requestTimeout = .nanoseconds(commandTimeout.nanoseconds)
         configuration.credentials = try credentials()
         configuration.token = authJwtToken.isEmpty ? nil : authJwtToken
+
         if keepaliveTime.nanoseconds > 0 {
             // Ten seconds is the minimum of etcdctl, too. Servers close connections that ping more often than every
             // five seconds.
             configuration.keepaliveTime = max(TimeAmount.seconds(10), .nanoseconds(keepaliveTime.nanoseconds))
             configuration.keepaliveTimeout = .nanoseconds(max(1, keepaliveTimeout.nanoseconds))
         }
+
         let limit = Int(Int32.max)
         configuration.sentMessageBytesMax = maxRequestBytes == 0 ? limit : min(limit, maxRequestBytes)
         configuration.receivedMessageBytesMax = maxRecvBytes == 0 ? limit : min(limit, maxRecvBytes)
+
         let isVerbose = debug
         configuration.onConnectionFailure = { endpoint, error in
             if isVerbose {
@@ -83,6 +88,7 @@ extension GlobalOptions {
             }
         }
         configuration.onConnection = { ConnectionFailures.noteSuccess($0) }
+
         if let tls = configuration.tls {
             // Unusable files would fail every connection. Checking them here avoids retries until the timeout.
             do throws(ClientError) {
@@ -96,12 +102,14 @@ extension GlobalOptions {
     func tlsConfiguration(_ endpoints: [Endpoint]) throws(CommandError) -> TLSConfiguration? {
         let isAsked = !cert.isEmpty || !key.isEmpty || !cacert.isEmpty || !insecureTransport
         guard isAsked || endpoints.contains(where: { $0.security == .tls }) else { return nil }
+
         guard cert.isEmpty == key.isEmpty else {
             throw .badArguments("KeyFile and CertFile must both be present[key: \(key), cert: \(cert)]")
         }
         for path in [cacert, cert, key] where !path.isEmpty && access(path, R_OK) != 0 {
             throw .badArguments("open \(path): \(errorText(errno).lowercased())")
         }
+
         var tls = TLSConfiguration.client(
             trustedCAFile: cacert.isEmpty ? nil : cacert, certificateFile: cert.isEmpty ? nil : cert,
             keyFile: key.isEmpty ? nil : key)
@@ -119,6 +127,7 @@ extension GlobalOptions {
         if let colon = user.firstIndex(of: ":") {
             return .init(user: String(user[..<colon]), password: String(user[user.index(after: colon)...]))
         }
+
         let line = typedPassword.withLock { typed in
             if typed == nil { typed = readPassword() }
             return typed
@@ -154,6 +163,7 @@ func readPassword(prompt: String = "Password: ") -> [UInt8]? {
             Output.error("")
         }
     }
+
     var input = StandardInput()
     return input.nextLine()
 }

@@ -8,6 +8,7 @@ package enum GoText {
     package static func quoted(_ bytes: some Collection<UInt8>) -> String {
         var text = "\""
         var decoder = UTF8()
+
         var pending = Array(bytes)[...]
         while let first = pending.first {
             var iterator = pending.makeIterator()
@@ -17,6 +18,7 @@ package enum GoText {
                 decoder = UTF8()
                 continue
             }
+
             pending = pending.dropFirst(UTF8.width(scalar))
             decoder = UTF8()
             append(scalar, to: &text)
@@ -31,6 +33,7 @@ package enum GoText {
     /// length with both quotes.
     package static func unquote(_ literal: ArraySlice<UInt8>) -> (bytes: [UInt8], consumed: Int)? {
         guard literal.first == UInt8(ascii: "\"") else { return nil }
+
         var result: [UInt8] = []
         var index = literal.startIndex + 1
         while index < literal.endIndex {
@@ -64,12 +67,13 @@ package enum GoText {
         if let named = ["0x": 16, "0o": 8, "0b": 2][String(digits.prefix(2))], digits.count > 2 {
             (radix, digits) = (named, "0" + digits.dropFirst(2))
         }
+
         let groups = digits.split(separator: "_", omittingEmptySubsequences: false)
         guard groups.allSatisfy({ $0.first?.isHexDigit == true }) else { return nil }
         return Int64(String(sign) + groups.joined(), radix: radix)
     }
 
-    /// The error of `strconv.ParseInt`, or of `ParseUint`, for a text that is no 64-bit number.
+    /// Returns the message of Go's `strconv.ParseInt` or `ParseUint` for a text that is not a 64-bit number.
     package static func numberError(_ text: String, radix: Int, isSigned: Bool = true) -> String {
         let digits = isSigned && (text.hasPrefix("-") || text.hasPrefix("+")) ? text.dropFirst() : text[...]
         let isNumber = !digits.isEmpty && digits.allSatisfy { $0.isASCII && $0.hexDigitValue ?? radix < radix }
@@ -80,6 +84,7 @@ package enum GoText {
     /// Formats a size in decimal units. Numbers below ten get one decimal: `25 kB`, `2.1 GB`.
     package static func humanBytes(_ count: UInt64) -> String {
         if count < 10 { return "\(count) B" }
+
         let units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"]
         var unit = 0
         var divisor: UInt64 = 1
@@ -87,6 +92,7 @@ package enum GoText {
             divisor *= 1000
             unit += 1
         }
+
         let tenths = UInt64((Double(count) / Double(divisor) * 10 + 0.5).rounded(.down))
         if tenths >= 100 {
             // Rounds to even, like `printf` without decimals.

@@ -14,8 +14,8 @@ package enum OutputFormat: String, CaseIterable, Sendable {
 
 /// Formats responses like etcdctl, in the selected format. It prints nothing itself.
 ///
-/// The output equals that of etcdctl 3.5.1, except where etcdctl crashes. The fields and the tables' columns that etcdctl
-/// 3.7 adds follow those of 3.5, because scripts count positions. The simple format has no additions.
+/// The output equals that of etcdctl 3.5.1, except where etcdctl crashes. The fields and columns that etcdctl 3.7 adds
+/// come after those of 3.5, because scripts count positions. The simple format has no additions.
 package struct Printer: Sendable {
     package var format: OutputFormat
     /// True to print keys and values as `\x2a` in the simple format, and member IDs in hexadecimal in JSON.

@@ -39,7 +39,7 @@ package enum RawText {
         return bytes
     }
 
-    /// The bytes of a string of `string(_:)` for another program. The caller frees them.
+    /// Converts a string of `string(_:)` to a C string, to pass it to a child process. The caller must free it.
     package static func cString(_ string: String) -> UnsafeMutablePointer<CChar>? {
         strdup(bytes(string).map { CChar(truncatingIfNeeded: $0) } + [0])
     }

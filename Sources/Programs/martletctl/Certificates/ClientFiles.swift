@@ -5,7 +5,7 @@ import MartletPrimitives
 import MartletToolSupport
 import MartletTransportSecurity
 
-/// The certificate, the key and the root of one client of a cluster that has a CA of its own.
+/// The certificate, the private key and the CA certificate of one client of a cluster that has its own CA.
 struct ClientFiles {
     private static let clockToleranceSeconds: Int64 = 3600
 
@@ -21,6 +21,7 @@ struct ClientFiles {
             throw .badArguments(
                 "the names root and ca are reserved for the administrator and the CA: choose another name")
         }
+
         self.name = name
         self.directory = directory
     }
@@ -29,7 +30,7 @@ struct ClientFiles {
     var key: String { "\(directory)/\(name).key" }
     var root: String { "\(directory)/ca.crt" }
 
-    /// The end of the certificate; nil unless the three files are sound and belong together.
+    /// The certificate's expiry time in seconds since 1970; nil unless the three files are intact and belong together.
     var end: Int64? {
         guard let own = try? PeerCertificate(file: certificate), let issuer = try? PeerCertificate(file: root),
             own.isSigned(by: issuer), own.commonName == name, own.publicKey == (try? KeyFile.publicKey(key))
@@ -37,31 +38,38 @@ struct ClientFiles {
         return own.notAfter
     }
 
-    /// Has the key signed, and writes the files. Returns the reason if it has kept the old certificate instead.
+    /// Asks a member to sign the client's key, which is created if it is missing, and writes the files.
     ///
-    /// - Parameter mayShorten: the user has chosen `ttl`, so only a clock that is behind keeps the old certificate.
+    /// - Parameter mayShorten: True if the new certificate may expire before the old one, because the user has chosen
+    ///   `ttl`. The old certificate is then kept only if the member's clock is behind.
+    /// - Returns: Nil after writing a new certificate, or the reason why the old one was kept.
     func issue(for ttl: GoDuration, mayShorten: Bool = false, _ global: GlobalOptions) async throws -> String? {
-        // A directory that cannot be made shows when the key is written.
+        // Errors of `mkdir` are ignored, because writing the key then fails with an error of its own.
         for end in directory.indices.dropFirst()
         where directory[end] == "/" && !directory[end...].allSatisfy({ $0 == "/" }) {
             mkdir(String(directory[..<end]), 0o755)
         }
         let madeDirectory = mkdir(directory, 0o700) == 0
         let hadKey = access(key, F_OK) == 0
+
         do {
             let publicKey = String(decoding: Base64.url.encode(try KeyFile.ensure(key)), as: UTF8.self)
             let response = try await global.session {
                 try await $0.issue("certificate", for: ttl, "&name=\(name)&key=\(publicKey)")
             }
+
+            // The response contains the client's certificate and the CA's, separated by an empty line.
             let parts = response.split(separator: "\n\n").map { Array(($0.hasSuffix("\n") ? $0 : $0 + "\n").utf8) }
             guard parts.count == 2 else { throw CommandError.failure("the member's response cannot be read") }
             try store(root: parts[1])
+
             let newEnd = try PeerCertificate(pem: parts[0]).notAfter
             if let end, end > newEnd, !mayShorten || isBehind(memberTime: newEnd - Int64(ttl.seconds)) {
                 return
                     "Kept \(certificate), which is valid until \(CalendarText.second(end)). By the member's clock, a "
                     + "new one would expire at \(CalendarText.second(newEnd))."
             }
+
             try SecretFile.write(parts[0], to: certificate, isSecret: false)
             return nil
         } catch {
@@ -78,7 +86,8 @@ struct ClientFiles {
         return memberTime < max(written, Int64(time(nil))) - Self.clockToleranceSeconds
     }
 
-    /// A CA is known by its key. After a restore, its root has other bytes.
+    /// Writes the CA certificate, unless the file belongs to another CA. CAs are compared by their public keys, because
+    /// the certificate of the same CA has other bytes after a restore.
     private func store(root pem: [UInt8]) throws {
         if access(root, F_OK) == 0 {
             let new = try PeerCertificate(pem: pem)
@@ -87,6 +96,7 @@ struct ClientFiles {
             }
             if old.isSigned(by: new) { return }
         }
+
         try SecretFile.write(pem, to: root, isSecret: false)
     }
 }

@@ -6,8 +6,8 @@ import MartletSystemIO
 import MartletToolSupport
 import MartletTransportSecurity
 
-/// The record of a certificate that was issued with `--renew`: all that is needed to issue it again. It is a JSON file
-/// that has paths and no secret.
+/// The settings that are needed to renew a certificate that was issued with `--renew`. They are saved as a JSON file,
+/// the renewal record, which contains paths but no secret.
 struct Renewal: Report {
     static let defaultDirectory = "/etc/martlet/renewals"
     static let enabledTimer = "/etc/systemd/system/timers.target.wants/martlet-renew.timer"
@@ -53,21 +53,23 @@ struct Renewal: Report {
         field("skipsVerification", &skipsVerification)
     }
 
-    /// Renews the certificate if it is damaged or half of its time has passed. Returns a line that says what was done.
+    /// Renews the certificate if it is damaged or half of its lifetime has passed. Returns a line for the user.
     func run(_ global: GlobalOptions) async throws -> String {
         let files = try ClientFiles(name: name, directory: directory)
-        // The directory may be a missing mount, so nothing is made there and the record stays.
+        // The directory may be on a disk that is not mounted, so nothing is created there, and the record is kept.
         guard access(files.key, F_OK) == 0 else {
             throw CommandError(.io, "\(files.key) is missing. If the client is gone, remove this record")
         }
         if let end = files.end, end - Int64(ttlSeconds / 2) > Int64(time(nil)) {
             return "\(files.certificate) is valid until \(CalendarText.second(end))."
         }
+
         var options = global
         options.endpoints = endpoints.joined(separator: ",")
         options.discoverySRV = ""
         (options.cacert, options.cert, options.key) = (cacert, cert, key)
         options.insecureSkipTLSVerify = skipsVerification
+
         if let kept = try await files.issue(for: .seconds(Int64(ttlSeconds)), options) {
             throw CommandError.failure(kept + " Check the clocks")
         }
@@ -76,7 +78,7 @@ struct Renewal: Report {
 
     // MARK: The directory of the records
 
-    /// Makes the directory, so that a lack of rights shows before anything is issued.
+    /// Creates the directory, so that missing permissions are reported before a certificate is issued.
     static func prepare(_ directory: String) throws(CommandError) {
         let parent = parentDirectory(of: directory)
         mkdir(parent, 0o755)
@@ -86,7 +88,8 @@ struct Renewal: Report {
         }
     }
 
-    /// The same certificate always has the same file.
+    /// Saves the record. Its file name depends only on the client's name and directory, so issuing the same certificate
+    /// again replaces the record.
     func write(into records: String) throws {
         let directoryHash = Array(Array(directory.utf8).withUnsafeBytes(Digest.sha256).prefix(4)).hex()
         try SecretFile.write(
@@ -100,7 +103,7 @@ struct Renewal: Report {
             .map { "\(directory)/\($0)" }
     }
 
-    /// Links are not resolved: the link may later lead to a newer file.
+    /// Returns an absolute path. Symlinks are not resolved, because a symlink may later point to a newer file.
     private static func absolute(_ path: String) -> String {
         guard !path.isEmpty, !path.hasPrefix("/"), let here = getcwd(nil, 0) else { return path }
         defer { free(here) }

@@ -3,7 +3,7 @@ import MartletClient
 import MartletPrimitives
 import MartletToolSupport
 
-/// The loads, limits and texts are etcdctl's.
+/// `martletctl check`, whose loads, limits and messages are the same as etcdctl's.
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check", abstract: "Check a cluster's speed or memory under a load of writes",
@@ -49,12 +49,14 @@ struct CheckPerfCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard duration.seconds >= 1 else { throw CommandError.badArguments("--duration must be at least 1s") }
+
         let rate = try options.size().writesPerSecond
         let results = try await CheckLoad.run(prefix: prefix, options, global) { load in
             await load.write(
                 Int(Double(rate) * duration.seconds), keyBytes: 256, valueBytes: 1024,
                 over: .nanoseconds(duration.nanoseconds))
         }
+
         let verdict = results.verdict(writesPerSecond: rate)
         CheckLoad.print(verdict)
         if verdict.last != "PASS" { throw CommandError.failure("") }
@@ -82,6 +84,7 @@ struct CheckDatascaleCommand: AsyncParsableCommand {
             let results = await load.write(size.keys, keyBytes: 512, valueBytes: 512, over: nil)
             return (results.errorLines, try await residentBytes(load.configuration) - before)
         }
+
         CheckLoad.print(errors)
         guard errors.isEmpty else { throw CommandError.failure("") }
         CheckLoad.print(["PASS: Approximate system memory used : \(fixedPoint(bytes / 1_048_576, 2)) MB."])

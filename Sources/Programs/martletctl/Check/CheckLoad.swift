@@ -16,7 +16,8 @@ struct CheckLoad: Sendable {
     private let clients: [EtcdClient]
     private let group: any EventLoopGroup
     private let keys: (key: Data, end: Data)
-    /// The start of this run's keys after the prefix. Another client may begin to use the prefix during the run.
+    /// A random path segment that follows the prefix in this run's keys. The clean-up deletes only those keys, because
+    /// another client may begin to use the prefix during the run.
     private let runName = Data((String(UInt64.random(in: 0...UInt64.max), radix: 16) + "/").utf8)
 
     /// Runs `body` if the prefix has no keys. Deletes the run's keys afterwards, also after an error or a signal.
@@ -26,15 +27,18 @@ struct CheckLoad: Sendable {
         guard !prefix.isEmpty else { throw CommandError.badArguments("--prefix must not be empty") }
         return try await global.session { client in
             let load = try CheckLoad(like: client, count: options.size().clients, prefix: prefix, global.eventLoops)
+
             let first = try await client.range(
                 .with { ($0.key, $0.rangeEnd, $0.limit) = (load.keys.key, load.keys.end, 1) })
             guard first.kvs.isEmpty else {
                 throw CommandError.invalidInput(
                     "prefix \(GoText.quoted(prefix)) has keys. Delete with 'martletctl del --prefix \(prefix)' first")
             }
+
             // Connecting and authenticating must not count as the latency of a write.
             DescriptorLimit.raise()
             for client in load.clients { _ = try await client.range(.with { $0.key = load.keys.key }) }
+
             Interruption.catchSignals()
             let result: Result<Value, any Error>
             do { result = .success(try await body(load)) } catch { result = .failure(error) }
@@ -51,6 +55,7 @@ struct CheckLoad: Sendable {
         self.configuration = configuration
         self.group = group
         keys = try keyRange([prefix], command: "check", prefix: true, fromKey: false)
+
         clients = (0..<count).map { _ in
             // A client prefers its first endpoint. The rotation spreads the clients over the members.
             configuration.endpoints.append(configuration.endpoints.removeFirst())
@@ -65,6 +70,7 @@ struct CheckLoad: Sendable {
     func write(_ count: Int, keyBytes: Int, valueBytes: Int, over span: Duration?) async -> CheckResults {
         let results = NIOLockedValueBox(CheckResults())
         let start = ContinuousClock.now
+
         await withDiscardingTaskGroup { tasks in
             for (position, client) in clients.enumerated() {
                 tasks.addTask {
@@ -77,8 +83,10 @@ struct CheckLoad: Sendable {
                             try? await Task.pause(for: max(.zero, span * number / count - elapsed))
                         }
                         if Interruption.isRaised { return }
+
                         let name = runName + Data(String(UInt64.random(in: 0...UInt64.max), radix: 16).utf8)
                         request.key = keys.key + name + Data(count: keyBytes - name.count)
+
                         let began = ContinuousClock.now
                         do {
                             _ = try await client.put(request)
@@ -91,6 +99,7 @@ struct CheckLoad: Sendable {
                 }
             }
         }
+
         var total = results.withLockedValue { $0 }
         total.seconds = max(start.duration(to: .now), span ?? .zero) / .seconds(1)
         return total
@@ -102,11 +111,13 @@ struct CheckLoad: Sendable {
         request.rangeEnd = Data(KeyRange.prefixEnd(Array(request.key)))
         let revision = try await clients[0].deleteRange(request).header.revision
         Interruption.endIfRaised()
+
         if options.autoCompact {
             Self.print(["Compacting with revision \(revision)"])
             _ = try await clients[0].compact(.with { ($0.revision, $0.physical) = (revision, true) })
             Self.print(["Compacted with revision \(revision)"])
         }
+
         for client in clients { await client.close() }
         guard options.autoDefrag else { return }
         for endpoint in configuration.endpoints {

@@ -29,6 +29,7 @@ struct CheckResults: Sendable {
         let rate = count / seconds
         let mean = sum / max(1, count)
         let deviation = max(0, sumOfSquares / max(1, count) - mean * mean).squareRoot()
+
         let findings = [
             (
                 rate > 0.9 * Double(goal), "Throughput is", "FAIL: Throughput too low:",
@@ -37,6 +38,7 @@ struct CheckResults: Sendable {
             (slowest <= 0.5, "Slowest request took", "Slowest request took too long:", Self.text(slowest)),
             (deviation <= 0.1, "Stddev is", "Stddev too high:", Self.text(deviation)),
         ]
+
         let lines = findings.map { isGood, good, bad, figure in isGood ? "PASS: \(good) \(figure)" : "\(bad) \(figure)"
         }
         return errorLines + lines + [errors.isEmpty && findings.allSatisfy(\.0) ? "PASS" : "FAIL"]

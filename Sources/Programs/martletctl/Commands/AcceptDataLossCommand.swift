@@ -24,13 +24,16 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard !dataDir.isEmpty else { throw CommandError.badArguments("--data-dir is required") }
+
         let directory = DataDirectory(dataDir, logDirectory: walDir).log
         let log = LostLog(in: directory, SystemFileSystem())
         guard try log.isRecovering() else {
             throw CommandError.failure("no member is recovering its log in \(directory)")
         }
+
         try log.acceptLoss()
         print("The member votes again. Acknowledged writes that none of the running members has are lost.")
+
         guard try log.wasEmpty() else { return }
         Output.error(
             "Warning: this member's disk was empty, so it serves only after another member has sent it the data. If no "

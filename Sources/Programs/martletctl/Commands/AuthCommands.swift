@@ -21,6 +21,7 @@ struct AuthEnableCommand: AsyncParsableCommand {
         guard words.isEmpty else {
             throw CommandError.badArguments("auth enable command does not accept any arguments")
         }
+
         try await global.session { client in
             do throws(ClientError) { _ = try await client.authEnable() } catch {
                 // Like etcdctl, grants the root role to the user `root` if that role is missing.
@@ -28,6 +29,7 @@ struct AuthEnableCommand: AsyncParsableCommand {
                 var role = Etcdserverpb_AuthRoleAddRequest()
                 role.name = "root"
                 _ = try await client.roleAdd(role)
+
                 var grant = Etcdserverpb_AuthUserGrantRoleRequest()
                 (grant.user, grant.role) = ("root", "root")
                 _ = try await client.userGrantRole(grant)

@@ -28,7 +28,9 @@ struct TokenOptions: ParsableArguments {
         if quiet, printJoinCommand { throw .badArguments("choose one of --quiet and --print-join-command") }
     }
 
-    /// - Parameter answer: the member's answer, which is a line with the token.
+    /// Prints the token in the form that the flags select.
+    ///
+    /// - Parameter response: The member's response, which is one line with the token.
     func write(_ response: String, after introduction: String) {
         guard printJoinCommand else { return Output.write(text: quiet ? response : introduction + "\n" + response) }
         Output.write(
@@ -55,6 +57,7 @@ struct TokenCreateCommand: AsyncParsableCommand {
         try token.check()
         let query: String = storeOnly ? "&role=store-only" : ""
         let response = try await global.session { try await $0.issue("token", for: token.ttl, query) }
+
         // A member of 0.6.0 ignores the role.
         guard !storeOnly || JoinToken(response.trimmed)?.isStoreOnly == true else {
             throw CommandError.failure("a store-only member needs Martlet 0.7.0 on all servers: upgrade them")
@@ -81,6 +84,7 @@ struct MemberReplaceCommand: AsyncParsableCommand {
             throw CommandError.badArguments("member replace needs one name")
         }
         try token.check()
+
         let (id, response) = try await global.session { client in
             let members = try await client.memberList(isLinearizable: true).members
             let found = members.filter { $0.name == name && !name.isEmpty || $0.id == UInt64(name, radix: 16) }
@@ -92,9 +96,11 @@ struct MemberReplaceCommand: AsyncParsableCommand {
                         + (found.isEmpty
                             ? ". To add a member that is not listed, as after a restore, use `token create`" : ""))
             }
+
             let id = found[0].id.hex()
             return (id, try await client.issue("token", for: token.ttl, "&replace=" + id))
         }
+
         token.write(
             response,
             after:
@@ -138,17 +144,20 @@ struct CertificateIssueCommand: AsyncParsableCommand {
         guard words.count == 1, let name = words.first else {
             throw CommandError.badArguments("certificate issue needs one name")
         }
+
         let files = try ClientFiles(name: name, directory: outDir)
         if access(files.certificate, F_OK) == 0, (try? PeerCertificate(file: files.certificate))?.commonName != name {
             throw CommandError(
                 .io, "\(files.certificate) exists and is not a certificate of \(name): choose another --out-dir")
         }
+
         if renew { try Renewal.prepare(renewalsDir) }
         if let kept = try await files.issue(for: ttl, mayShorten: true, global) {
             throw CommandError.failure(kept + " That clock seems to be behind. If it is right, remove the file first")
         }
         Output.write(
             text: "Wrote \(files.certificate), \(files.key) and \(files.root). The certificate is valid for \(ttl).\n")
+
         guard renew else { return }
         try Renewal(files, ttl: ttl, global).write(into: renewalsDir)
         let isTimed = renewalsDir == Renewal.defaultDirectory && access(Renewal.enabledTimer, F_OK) == 0
@@ -176,6 +185,7 @@ struct CertificateRenewCommand: AsyncParsableCommand {
     func run() async throws {
         let records = try Renewal.records(in: renewalsDir)
         if records.isEmpty { Output.write(text: "No certificate was issued here with --renew.\n") }
+
         var hasFailed = false
         for record in records {
             do { Output.write(text: try await Renewal(reading: record).run(global) + "\n") } catch {

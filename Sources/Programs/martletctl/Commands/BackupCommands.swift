@@ -35,15 +35,18 @@ struct BackupListCommand: ParsableCommand {
     func run() throws {
         let printer = try global.printer()
         guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported }
+
         let archive = try options.open(address)
         if listsHistories { return Self.list(archive.histories.map(archive.summary), isJSON: printer.format == .json) }
+
         let histories = archive.histories
-        // Indexes give the order of a history's snapshots. Its chains are in order already.
+        // Snapshots that belong to no chain are sorted and listed first. A history's chains are in order already.
         let chains = histories.flatMap { history in
             history.chains.filter { $0.id == nil }.sorted { BackupName.precedes($0.snapshots[0], $1.snapshots[0]) }
                 + history.chains.filter { $0.id != nil }
         }
         let spans = chains.flatMap { chain in chain.spans.map { (chain: chain, span: $0) } }
+
         func revision(_ moment: BackupMoment) -> String { moment.revision > 0 ? "\(moment.revision)" : "-" }
         var table = TableWriter(headings: [
             "CHAIN OR FILE", "FROM", "TO", "FROM REVISION", "TO REVISION", "SNAPSHOTS", "PIECES", "HISTORY",
@@ -55,6 +58,7 @@ struct BackupListCommand: ParsableCommand {
                 chain.history?.hex(width: 16) ?? "-",
             ])
         }
+
         var json = JSONText()
         json.array { json in
             for (chain, span) in spans {
@@ -71,7 +75,9 @@ struct BackupListCommand: ParsableCommand {
                 }
             }
         }
+
         Output.write(Array((printer.format == .json ? json.text + "\n" : table.render()).utf8))
+
         let holes = chains.compactMap(\.missingStart) + spans.compactMap { $0.span.gap }
         for gap in holes + histories.flatMap(\.gaps).map(\.description) {
             Output.error("Warning: \(gap)")
@@ -102,6 +108,7 @@ struct BackupListCommand: ParsableCommand {
                 }
             }
         }
+
         Output.write(Array((isJSON ? json.text + "\n" : table.render()).utf8))
         for summary in summaries {
             guard let problem = summary.problem else { continue }
@@ -120,7 +127,8 @@ struct WalkOptions: ParsableArguments {
 
     @OptionGroup var options: LocationOptions
 
-    /// Calls `body` for each chain, with the time of `--since` and a function for problems. Fails after a problem.
+    /// Calls `body` for each chain, with the time of `--since` and a function that reports a problem. Throws at the end
+    /// if any problem was reported.
     func forEachChain(
         _ body: (BackupArchive, BackupChain, Int, (String) -> Void) throws -> Void
     ) throws -> BackupArchive {
@@ -128,6 +136,7 @@ struct WalkOptions: ParsableArguments {
         let archive = try options.open(address)
         try LocationOptions.checkClock(for: since, against: archive)
         for warning in archive.warnings(since: seconds) { Output.error("Warning: \(warning)") }
+
         var count = 0
         for chain in archive.chains {
             try failingCommand {
@@ -137,6 +146,7 @@ struct WalkOptions: ParsableArguments {
                 }
             }
         }
+
         guard count == 0 else {
             throw CommandError.failure("the backups have \(count) problem\(count == 1 ? "" : "s")")
         }
@@ -187,6 +197,7 @@ struct BackupLogCommand: ParsableCommand {
     func run() throws {
         let printer = try global.printer()
         guard [.simple, .json].contains(printer.format) else { throw printer.unsupported }
+
         var hasSpans = false
         defer {
             if hasSpans {
@@ -196,6 +207,7 @@ struct BackupLogCommand: ParsableCommand {
                         + "with --to-time")
             }
         }
+
         let archive = try walk.forEachChain { archive, chain, since, onProblem in
             try archive.forEachChange(
                 in: chain, prefix: RawText.bytes(prefix), since: since,
@@ -204,6 +216,7 @@ struct BackupLogCommand: ParsableCommand {
                     Output.write(Array((Self.line(change, isJSON: printer.format == .json) + "\n").utf8))
                 }, onProblem: onProblem)
         }
+
         guard archive.chains.contains(where: { $0.id != nil }) else {
             throw CommandError.failure(
                 "\(walk.address) has only snapshots: individual changes are saved only if the server runs with "
@@ -218,6 +231,7 @@ struct BackupLogCommand: ParsableCommand {
             let span = earliest.isEmpty ? time : "\(earliest)/\(time)"
             return "\(span) \(change.moment.revision) \(change.kind.rawValue) \(change.key)"
         }
+
         var json = JSONText()
         json.object { json in
             json.field("time", time)

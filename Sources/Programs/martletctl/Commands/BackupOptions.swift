@@ -40,7 +40,8 @@ struct IdentityOptions: ParsableArguments {
     }
 }
 
-/// The flags that describe a backup location. Those for S3 have the server's names and variables.
+/// The flags that describe a backup location. The S3 flags have the same names and environment variables as the
+/// server's.
 struct LocationOptions: ParsableArguments {
     @OptionGroup var keys: IdentityOptions
 
@@ -75,6 +76,7 @@ struct LocationOptions: ParsableArguments {
         func variable(_ name: String) -> String? {
             Environment.value("ETCD_BACKUP_S3_" + name).flatMap { $0.isEmpty ? nil : $0 }
         }
+
         var settings = LocationSettings()
         settings.address = address
         settings.s3Endpoint = endpoint ?? variable("ENDPOINT") ?? ""
@@ -99,7 +101,7 @@ struct LocationOptions: ParsableArguments {
         }
     }
 
-    /// Throws if a time counts from now, and this machine's clock is behind the backups.
+    /// Throws if `text` is a relative time, such as "10m ago", and this machine's clock is behind the backups.
     static func checkClock(for text: String?, against archive: BackupArchive) throws(CommandError) {
         guard let text, UTCTime.parse(text) == nil else { return }
         try failingCommand { try archive.checkClock(now: UTCTime.now) }

@@ -27,16 +27,18 @@ struct BackupRemoveCommand: ParsableCommand {
         guard options.chain == nil else {
             throw CommandError.badArguments("backup remove takes a whole history: leave out --chain")
         }
+
         let location = try options.openLocation(address)
         let identities = try options.keys.read()
         let all = try failingCommand { try location.files(in: .all) }.map { file in
-            // Only the content of an earlier release's snapshot can prove its history.
+            // The name of an earlier release's snapshot lacks the history's ID, so the ID is read from the file.
             guard file.name.history == nil, !file.isPart,
                 let identity = try? SnapshotIdentity(of: file.text, at: location, identities: identities)
             else { return file }
             return BackupFile(identity.proving(file.name), sizeBytes: file.sizeBytes)
         }
-        // The oldest files go first, so that an interruption leaves the newest state whole for as long as possible.
+
+        // The oldest files are removed first, so that the newest state stays restorable for as long as possible.
         let files = all.filter { $0.name.history == id }.sorted { BackupName.precedes($0.name, $1.name) }
         guard let history = BackupHistory.group(BackupChain.group(files.map(\.name))).first else {
             throw CommandError.failure("\(address) has no history \(text)")
@@ -44,12 +46,14 @@ struct BackupRemoveCommand: ParsableCommand {
         if !all.contains(where: { $0.name.history != id && $0.name.end.seconds >= history.end.seconds }) {
             Output.error("Warning: \(history.title) has the latest backups at this location, so it may be in use")
         }
+
         let snapshotCount = files.count { $0.name.kind == .snapshot }
         let size = HistorySummary.text(bytes: files.reduce(0) { $0 + ($1.sizeBytes ?? 0) })
         let what = "\(history); snapshots: \(snapshotCount), incremental files: \(files.count - snapshotCount), \(size)"
         guard yes else {
             return Output.write(text: "Would remove \(what)\nNothing was removed. Add --yes to remove these files.\n")
         }
+
         for (count, file) in files.enumerated() {
             do { try location.remove(file.text) } catch {
                 throw CommandError.failure("\(error). \(count) of \(files.count) files were removed")

@@ -9,7 +9,7 @@ import MartletSystemIO
 import MartletToolSupport
 import MartletTransport
 
-/// The command of the package's timer.
+/// `martletctl backup save`, which martlet-backup.timer runs.
 struct BackupSaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save a Martlet snapshot to a directory, verify it, and remove old ones",
@@ -48,17 +48,21 @@ struct BackupSaveCommand: AsyncParsableCommand {
         guard keep > 0, keepDaily >= 0, keepWeekly >= 0 else {
             throw CommandError.badArguments("--keep must be at least 1, and --keep-daily and --keep-weekly at least 0")
         }
+
         var settings = LocationSettings()
         settings.address = directory
         guard !settings.isURL else { throw CommandError.badArguments("backup save needs a directory") }
         settings.sparedDirectories = spare.map { [$0] } ?? []
         let location = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
+
         let lock = try await lockDirectory()
         defer {
             withExtendedLifetime(lock) {
                 _ = try? SystemFileSystem().remove("\(directory)/\(TimerSnapshot.uncheckedName)")
             }
         }
+
+        // If the disk is full, expired snapshots are removed and the save is repeated, until none is left to remove.
         while true {
             let snapshot = try failingCommand { try TimerSnapshot(in: settings) }
             try await receive(into: snapshot)
@@ -84,13 +88,14 @@ struct BackupSaveCommand: AsyncParsableCommand {
             do { return try AdvisoryLock(directory) } catch {
                 guard error.errno == EWOULDBLOCK else { throw CommandError.failure("\(error)") }
             }
+
             if !hasTold { Output.error("Waiting for another process that has locked \(directory)") }
             hasTold = true
             try await Task.pause(for: .milliseconds(100))
         }
     }
 
-    /// Throws if the snapshot has wrong data, which must not displace the snapshots from before.
+    /// Throws if the snapshot comes from a member with the alarm CORRUPT, because it must not displace sound snapshots.
     private func checked(_ identity: SnapshotIdentity) throws -> SnapshotIdentity {
         guard identity.isCorrupt else { return identity }
         throw TransferError(
@@ -98,7 +103,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
                 + "removed. `martletctl doctor` says how to repair the member")
     }
 
-    /// Reads the new file back, gives it its name, and removes the files that it replaces.
+    /// Verifies the new file, renames it to its final name, and removes the snapshots that have expired.
     private func adopt(at location: any BackupLocation) throws {
         let identity = try checked(SnapshotIdentity(of: TimerSnapshot.uncheckedName, at: location))
         var now = timespec()
@@ -106,38 +111,46 @@ struct BackupSaveCommand: AsyncParsableCommand {
         let name = BackupName(
             history: identity.history, end: identity.header.moment(at: now.tv_sec),
             milliseconds: now.tv_nsec / 1_000_000)
+
         let files = SystemFileSystem()
         try files.rename("\(directory)/\(TimerSnapshot.uncheckedName)", to: "\(directory)/\(name.text)")
         try? files.syncDirectory(directory)
         Output.write(text: "Snapshot saved at \(directory)/\(name.text)\n")
+
         try prune(location, newest: name, identity)
     }
 
-    /// Returns whether it has removed anything.
+    /// Removes the snapshots that the retention flags do not keep, and warns of those from other histories or branches.
+    /// Returns whether it has removed any.
     @discardableResult
     private func prune(_ location: any BackupLocation, newest: BackupName?, _ identity: SnapshotIdentity) throws -> Bool
     {
         let files = try location.files(in: .all).filter(\.name.isOfTimer).map { file in
             var file = file
-            // A snapshot from before the first request has no founding. It has no keys either, unless a restore has made
-            // the cluster, and has given it an ID of its own.
+            // A snapshot from before the cluster's first request is named after the cluster's ID, because the history
+            // has no ID yet. It counts as part of this history if it has no keys, or if a restore has created the
+            // cluster and so has given it a unique ID.
             if file.name.history == identity.header.clusterID,
                 file.name.end.revision == 1 || !identity.lineage.ancestors.isEmpty
             {
                 file.name.history = identity.history
             }
+
             guard file.name.history == nil else { return file }
-            // Only the content of an earlier release's snapshot can prove its history.
+            // The name of an earlier release's snapshot lacks the history's ID, so the ID is read from the file.
             file.name = (try? SnapshotIdentity(of: file.text, at: location))?.proving(file.name) ?? file.name
             return file
         }
-        // Before its first request, a cluster has the same history's ID as one that version 0.1 or 0.2 founded with the
-        // same flags. That one's snapshots are then ahead of this cluster's few entries, so none of them expires.
+
+        // Before its first request, a cluster has the same history ID as one that version 0.1 or 0.2 bootstrapped with
+        // the same flags. The older cluster's snapshots are then ahead of this cluster's few entries, so none of them
+        // expires.
         let survey = BackupSurvey(files, for: .timer, history: identity.history, lineage: identity.lineage)
         for other in survey.others {
             Output.error(
                 "Warning: the directory contains snapshots of another history, which are kept: \(other.history)")
         }
+
         let forked = files.map(\.name).filter {
             $0.history == identity.history && identity.lineage.branch.contradicts($0)
         }
@@ -146,6 +159,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
                 "Warning: the directory contains snapshots with changes that this member lacks, as after a start from "
                     + "a clone or an old copy of a disk. They are kept: \(files)")
         }
+
         let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
         let expired = survey.expired(by: rule, newest: newest)
         for name in expired { try location.remove(name.text) }

@@ -14,7 +14,7 @@ struct BenchCommand: ParsableCommand {
             range and kube after 100,000 calls unless --total or --duration is given.
             """)
 
-    /// The options that every workload of `bench` takes, but for which this workload of martlet-bench has no use.
+    /// For each workload, the options that `martletctl bench` accepts but does not pass on to martlet-bench.
     private static let unusedOptions = [
         "put": ["--consistency"], "range": [], "txn-mixed": [], "list": ["--key-size", "--sequential-keys", "--seed"],
         "watch": ["--key-size", "--key-space-size", "--sequential-keys", "--consistency", "--seed"],
@@ -30,9 +30,12 @@ struct BenchCommand: ParsableCommand {
         var path = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count = max(0, readlink("/proc/self/exe", &path, path.count))
         let own = String(decoding: path[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+
         let arguments = (["martlet-bench"] + (try benchArguments())).map(RawText.cString) + [nil]
         if words.contains("--help") { Output.write(Array(helpPreface.utf8)) }
+
         signal(SIGPIPE, SIG_DFL)
+        // A successful exec does not return. The binary beside this one is preferred to one in PATH.
         if !own.isEmpty { execv(parentDirectory(of: own) + "/martlet-bench", arguments) }
         execvp("martlet-bench", arguments)
         throw CommandError.failure("cannot run martlet-bench, beside this binary or from PATH: \(errorText(errno))")
@@ -47,8 +50,10 @@ struct BenchCommand: ParsableCommand {
         return text + "Global options, of which those for endpoints and TLS have an effect: \(global)\n\n"
     }
 
+    /// Translates the arguments for martlet-bench. Those of a workload that `unusedOptions` lacks are passed unchanged.
     func benchArguments() throws(CommandError) -> [String] {
         guard let workload = words.first, let unused = Self.unusedOptions[workload] else { return words }
+
         var arguments: [String] = []
         var rest = words[...]
         while let word = rest.popFirst() {
@@ -59,6 +64,7 @@ struct BenchCommand: ParsableCommand {
                 _ = rest.popFirst()
             }
         }
+
         let hasEnd = words.contains { ["--total", "--duration"].contains(FlagScan.parts($0).spelling) }
         if !hasEnd, ["put", "range", "kube"].contains(workload) { arguments += ["--total", "100000"] }
         if workload != "kube" { arguments.append("--keep") }

@@ -15,6 +15,7 @@ struct CompletionCommand: ParsableCommand {
         guard let known = CompletionShell(rawValue: shell) else {
             throw CommandError.failure("invalid argument \(GoText.quoted(shell)): the shell must be bash, zsh or fish")
         }
+
         var script = Martletctl.completionScript(for: known) + "\n"
         // Where bash has nothing else to offer, as in `--cacert=FILE`, it completes file names.
         if known == .bash { script += "compopt -o default \(ToolName.current)\n" }

@@ -37,6 +37,7 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         guard walDir.isEmpty || !dataDir.isEmpty else { throw CommandError.badArguments("--wal-dir needs --data-dir") }
         guard dataDir.isEmpty else { return try examineDirectory() }
+
         let own = OwnHost()
         let settings = try DoctorSettings(own, isNeeded: notifications.timer || notifications.testMessage)
         let notifier = try Notifier(notifications.request, settings)
@@ -47,14 +48,17 @@ struct DoctorCommand: AsyncParsableCommand {
         let ignored = rules(ignore + (host != nil || notifications.timer ? [settings.ignore] : []))
         let ledger = try notifier.openLedger(endpoints: endpoints)
         let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? false
+
         var verdict: Verdict
         let check = ClusterCheck(
             global: global, host: host, scansObjects: !notifications.timer || ledger?.isScanDue != false)
         do { verdict = try await check.run() } catch let error as CommandError where notifier.isOn || isManaged {
-            // The administrator's files are missing when the member's disk is, and somebody must hear of that.
+            // If the member's disk is not mounted, the administrator's certificate is missing too. Such an error
+            // becomes a finding, so that it leads to a notification.
             verdict = check.unreachable(error)
         }
         if let host { SetupCheck(host).run(&verdict) }
+
         verdict.ignore(ignored)
         if !notifications.timer { write(verdict) }
         try await notifier.report(verdict, ignoring: ignored, to: ledger)
@@ -65,9 +69,11 @@ struct DoctorCommand: AsyncParsableCommand {
         guard !notifications.request.isGiven else {
             throw CommandError.badArguments("notifications are for a running cluster: omit --data-dir")
         }
+
         let check = try failingCommand {
             try DirectoryCheck(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
         }
+
         var verdict = try global.showingProgress { progress in try failingCommand { try check.run(progress.update) } }
         verdict.ignore(rules(ignore))
         write(verdict)
@@ -83,7 +89,7 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 }
 
-/// The flags with which `doctor` tells somebody of its findings.
+/// The flags for the notifications and heartbeats of `doctor`.
 struct NotificationOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp("URL to notify by POST when a problem is found, and when it is resolved.", valueName: "url"))

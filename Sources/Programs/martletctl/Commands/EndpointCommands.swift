@@ -21,6 +21,7 @@ func forEachEndpoint<Result: Sendable>(
     let configurations = try endpoints.map { (endpoint) throws(CommandError) in
         try global.clientConfiguration(endpoints: [endpoint])
     }
+
     return await withTaskGroup(of: (Int, Swift.Result<Result, ClientError>).self) { group in
         for (index, configuration) in configurations.enumerated() {
             group.addTask {
@@ -33,6 +34,7 @@ func forEachEndpoint<Result: Sendable>(
                 return (index, result)
             }
         }
+
         var results: [(Int, Swift.Result<Result, ClientError>)] = []
         for await result in group { results.append(result) }
         ConnectionFailures.printNew()
@@ -47,21 +49,24 @@ func selectedEndpoints(_ global: GlobalOptions, isCluster: Bool) async throws ->
 }
 
 extension GlobalOptions {
-    /// The endpoint that first answers a linearizable read, which proves that its data are current. A single endpoint is
-    /// not asked, so that a member without a quorum can be used.
+    /// Returns the first endpoint that responds to a linearizable read, which proves that its data is current. A single
+    /// endpoint is returned unchecked, so that a member without a quorum can be used.
     func healthyEndpoint() async throws -> String {
         let endpoints = try endpointList()
         if endpoints.count == 1 { return endpoints[0] }
+
         let clients = try endpoints.map { EtcdClient(try clientConfiguration(endpoints: [$0]), group: eventLoops) }
         return try await withThrowingTaskGroup(of: (endpoint: String, error: String).self) { group in
             for (endpoint, client) in zip(endpoints, clients) {
                 group.addTask { (endpoint, await client.quorumError()) }
             }
+
             var reasons: [String] = []
             var healthy: String?
             while healthy == nil, let (endpoint, error) = try await group.next() {
                 if error.isEmpty { healthy = endpoint } else { reasons.append("\(endpoint): \(error)") }
             }
+
             group.cancelAll()
             for client in clients { await client.close() }
             if let healthy { return healthy }
@@ -72,7 +77,8 @@ extension GlobalOptions {
 }
 
 extension EtcdClient {
-    /// Reads a key, which needs a quorum. Returns the error, or nothing. An endpoint that denies the read is healthy.
+    /// Reads a key, which needs a quorum. Returns the error's text, or an empty string if the endpoint is healthy. An
+    /// endpoint that denies the permission counts as healthy.
     fileprivate func quorumError() async -> String {
         var request = Etcdserverpb_RangeRequest()
         request.key = Data("health".utf8)
@@ -101,11 +107,13 @@ struct EndpointHealthCommand: AsyncParsableCommand {
         let checks = try await forEachEndpoint(global, endpoints, asTheyCome: true) { (client) throws(ClientError) in
             await Self.check(client)
         }
+
         var results: [EndpointHealth] = []
         for (endpoint, result) in checks {
             guard case .success(let (took, error)) = result else { continue }
             results.append(EndpointHealth(endpoint: endpoint, isHealthy: error.isEmpty, took: took, error: error))
         }
+
         for line in printer.unhealthyLines(results) { Output.error(line) }
         Output.write(try printer.endpointHealth(results))
         if results.contains(where: { !$0.error.isEmpty }) { throw CommandError.failure("unhealthy cluster") }
@@ -117,6 +125,7 @@ struct EndpointHealthCommand: AsyncParsableCommand {
         var text = await client.quorumError()
         let took = GoDuration(nanoseconds: (NIODeadline.now() - start).nanoseconds)
         if !text.isEmpty { return (took, text) }
+
         do throws(ClientError) {
             let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
             if !alarms.isEmpty {
@@ -147,6 +156,7 @@ struct EndpointStatusCommand: AsyncParsableCommand {
         let outcomes = try await forEachEndpoint(global, endpoints) { (client) throws(ClientError) in
             try await client.status()
         }
+
         var results: [(endpoint: String, status: Etcdserverpb_StatusResponse)] = []
         var hasFailed = false
         for (endpoint, outcome) in outcomes {
@@ -157,6 +167,7 @@ struct EndpointStatusCommand: AsyncParsableCommand {
                 Output.error("Failed to get the status of endpoint \(endpoint) (\(error))")
             }
         }
+
         Output.write(try printer.endpointStatus(results))
         if hasFailed { throw CommandError.failure("") }
     }
@@ -184,6 +195,7 @@ struct EndpointHashKVCommand: AsyncParsableCommand {
         let outcomes = try await forEachEndpoint(global, endpoints) { (client) throws(ClientError) in
             try await client.hashKV(revision: revision)
         }
+
         var results: [(endpoint: String, hash: Etcdserverpb_HashKVResponse)] = []
         var lastError: ClientError?
         for (endpoint, outcome) in outcomes {
@@ -194,6 +206,7 @@ struct EndpointHashKVCommand: AsyncParsableCommand {
                 Output.error("Failed to get the hash of endpoint \(endpoint) (\(error))")
             }
         }
+
         Output.write(try printer.endpointHashKV(results))
         if let lastError { throw CommandError.failure(lastError.description) }
     }

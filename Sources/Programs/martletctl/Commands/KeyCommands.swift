@@ -64,8 +64,9 @@ struct GetArguments: ParsableArguments {
         guard consistency == "l" || consistency == "s" else {
             throw .badFeature("unknown consistency flag \"\(consistency)\"")
         }
+
         var request = Etcdserverpb_RangeRequest()
-        // etcdctl ignores further words.
+        // etcdctl ignores any arguments after the second.
         let words = Array(words.prefix(2))
         (request.key, request.rangeEnd) = try keyRange(words, command: "get", prefix: prefix, fromKey: fromKey)
         request.serializable = consistency == "s"
@@ -77,12 +78,14 @@ struct GetArguments: ParsableArguments {
         request.maxModRevision = maxModRev
         request.minCreateRevision = minCreateRev
         request.maxCreateRevision = maxCreateRev
+
         switch order.uppercased() {
         case "": break
         case "ASCEND": request.sortOrder = .ascend
         case "DESCEND": request.sortOrder = .descend
         default: throw .badFeature("bad sort order \(order)")
         }
+
         switch sortBy.uppercased() {
         case "", "KEY": break
         case "CREATE": request.sortTarget = .create
@@ -91,6 +94,8 @@ struct GetArguments: ParsableArguments {
         case "VERSION": request.sortTarget = .version
         default: throw .badFeature("bad sort target \(sortBy)")
         }
+
+        // Keys are returned in ascending order anyway, so the server need not sort them.
         if request.sortTarget == .key, request.sortOrder == .ascend { request.sortOrder = .none }
         return request
     }
@@ -126,12 +131,14 @@ struct PutArguments: ParsableArguments {
         if ignoreValue, words.count > 1 {
             throw .badArguments("put command needs only 1 argument when 'ignore-value' is set")
         }
+
         var request = Etcdserverpb_PutRequest()
         request.key = Data(RawText.bytes(key))
         request.lease = try parseLease(lease, what: "lease ID")
         request.prevKv = prevKv
         request.ignoreValue = ignoreValue
         request.ignoreLease = ignoreLease
+
         if words.count > 1 {
             request.value = Data(RawText.bytes(words[1]))
         } else if !ignoreValue {
@@ -170,6 +177,7 @@ struct DeleteArguments: ParsableArguments {
         if prefix && fromKey {
             throw .badArguments("`--prefix` and `--from-key` cannot be set at the same time, choose one")
         }
+
         var request = Etcdserverpb_DeleteRangeRequest()
         (request.key, request.rangeEnd) = try keyRange(words, command: "del", prefix: prefix, fromKey: fromKey)
         request.prevKv = prevKv
@@ -185,6 +193,7 @@ func keyRange(
         throw .badArguments(
             "\(command) command needs one argument as key and an optional argument as range_end")
     }
+
     let key = RawText.bytes(words[0])
     if words.count == 2 {
         if prefix || fromKey {
@@ -193,6 +202,8 @@ func keyRange(
         }
         return (Data(key), Data(RawText.bytes(words[1])))
     }
+
+    // A range end of one zero byte means that the range has no end.
     if fromKey || (prefix && key.isEmpty) { return (Data(key.isEmpty ? [0] : key), Data([0])) }
     return (Data(key), prefix ? Data(KeyRange.prefixEnd(key)) : Data())
 }
@@ -233,10 +244,13 @@ struct GetCommand: AsyncParsableCommand {
         if printValueOnly, printer.format != .simple {
             throw CommandError.badArguments("print-value-only is only for `--write-out=simple`")
         }
+
         let response = try await global.session { client in
             stream ? try await client.rangeInParts(request) : try await client.range(request)
         }
         Output.write(try printer.range(response, parts: printValueOnly ? .valueOnly : .keyAndValue))
+
+        // A user who finds no key may have meant a kind of Kubernetes object, as in `get pods`.
         if response.count == 0, !standsInForEtcd, !arguments.prefix, !arguments.fromKey,
             let advice = ObjectForm.advice(arguments.words)
         {
@@ -276,6 +290,7 @@ struct DeleteCommand: AsyncParsableCommand {
         let response = try await global.session { client in
             let progress = ProgressDisplay(global)
             defer { progress.end() }
+
             // The deletion is one atomic request, so only its size and its duration can be shown.
             let observer =
                 request.rangeEnd.isEmpty
@@ -314,8 +329,10 @@ struct CompactionCommand: AsyncParsableCommand {
         guard let revision = Int64(words[0]) else {
             throw CommandError.failure(GoText.numberError(words[0], radix: 10))
         }
+
         // The output has one format, but etcdctl refuses an unknown one before it compacts.
         _ = try global.printer()
+
         var request = Etcdserverpb_CompactionRequest()
         request.revision = revision
         request.physical = physical

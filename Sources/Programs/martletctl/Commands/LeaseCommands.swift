@@ -28,9 +28,11 @@ struct LeaseGrantCommand: AsyncParsableCommand {
         guard let seconds = Int64(words[0]) else {
             throw CommandError.badArguments("bad TTL (\(GoText.numberError(words[0], radix: 10)))")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_LeaseGrantRequest()
         request.ttl = seconds
+
         let response = try await global.withClient { client in
             do throws(ClientError) { return try await client.leaseGrant(request) } catch {
                 throw CommandError.failure("failed to grant lease (\(error))")
@@ -56,6 +58,7 @@ struct LeaseRevokeCommand: AsyncParsableCommand {
         let printer = try global.printer()
         var request = Etcdserverpb_LeaseRevokeRequest()
         request.id = lease
+
         let response = try await global.withClient { client in
             do throws(ClientError) { return try await client.leaseRevoke(request) } catch {
                 throw CommandError.failure("failed to revoke lease (\(error))")
@@ -82,6 +85,7 @@ struct LeaseTimeToLiveCommand: AsyncParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("lease timetolive command needs lease ID as argument")
         }
+
         var request = Etcdserverpb_LeaseTimeToLiveRequest()
         request.id = try parseLease(words[0], what: "lease ID arg")
         request.keys = keys
@@ -125,10 +129,12 @@ struct LeaseKeepAliveCommand: AsyncParsableCommand {
         }
         let lease = try parseLease(words[0], what: "lease ID arg")
         let printer = try global.printer()
+
         func show(_ renewal: EtcdClient.Renewal) throws {
             // etcdctl always reports an expired lease in the simple format, and exits with 0.
             Output.write(try (renewal.ttl > 0 ? printer : Printer(format: .simple)).leaseKeepAlive(renewal))
         }
+
         try await global.session { client in
             let first = try await client.renew(lease: lease)
             if once, first.ttl == 0 { throw CommandError(.badConnection, "etcdserver: requested lease not found") }

@@ -31,8 +31,10 @@ struct LockCommand: AsyncParsableCommand {
         guard let name = words.first else {
             throw CommandError.badArguments("lock takes a lock name argument and an optional command to execute")
         }
+
         let printer = try global.printer()
         let command = Array(words.dropFirst())
+
         Interruption.catchSignals()
         let status: Int32 = try await global.session { client in
             try await HeldLease.with(client, seconds: ttl > 0 ? ttl : HeldLease.defaultSeconds) { lease in
@@ -48,6 +50,7 @@ struct LockCommand: AsyncParsableCommand {
                 return try await Self.run(command, holding: lock, lease)
             }
         }
+
         guard status != 0 else { return }
         Output.error("Error: exit status \(status)")
         Glibc.exit(status)
@@ -62,6 +65,7 @@ struct LockCommand: AsyncParsableCommand {
         guard let status = try await GuardedCommand.run(command, variables: variables, isLost: { lease.isLost }) else {
             throw CommandError.failure("session expired: the lock was lost, and the command was stopped")
         }
+
         guard status == 0 else {
             _ = try? await lease.release(lock)
             return status
@@ -95,6 +99,7 @@ struct ElectCommand: AsyncParsableCommand {
         }
         if words.count == 1, !listen { throw CommandError.badArguments("no proposal argument but -l not set") }
         if words.count == 2, listen { throw CommandError.badArguments("proposal given but -l is set") }
+
         let printer = try global.printer()
         Interruption.catchSignals()
         try await global.session { client in
@@ -105,6 +110,7 @@ struct ElectCommand: AsyncParsableCommand {
     private func observe(_ client: EtcdClient, _ printer: Printer) async throws {
         var request = V3electionpb_LeaderRequest()
         request.name = Data(words[0].utf8)
+
         let observer = Task { [request] in
             var stream: EtcdClient.ObserveStream? = try await client.observe(request)
             var shown: Mvccpb_KeyValue?
@@ -126,6 +132,7 @@ struct ElectCommand: AsyncParsableCommand {
                 }
             }
         }
+
         let interruption = Task {
             await Interruption.wait()
             observer.cancel()
@@ -147,7 +154,7 @@ struct ElectCommand: AsyncParsableCommand {
 
 /// A lease that is renewed while a command needs it.
 private final class HeldLease: Sendable {
-    /// The time to live of a session in etcd's client, seconds.
+    /// The default TTL of a session in etcd's client, in seconds.
     static let defaultSeconds: Int64 = 60
 
     private let id: Int64
@@ -157,7 +164,7 @@ private final class HeldLease: Sendable {
     private let isKeyGone = Atomic(false)
     private let keyWatch = Mutex<Task<Void, any Error>?>(nil)
 
-    /// True if the lease has ended or was not renewed in time, or if the key of `acquire` was deleted.
+    /// True if the lease has expired, was revoked or was not renewed in time, or if the key of `acquire` was deleted.
     var isLost: Bool { isGone.load(ordering: .relaxed) || isKeyGone.load(ordering: .relaxed) }
 
     private init(_ lease: Etcdserverpb_LeaseGrantResponse, _ client: EtcdClient) {
@@ -174,6 +181,7 @@ private final class HeldLease: Sendable {
         request.ttl = seconds
         let lease = HeldLease(try await client.leaseGrant(request), client)
         let renewal = Task { await lease.renew() }
+
         do {
             let result = try await body(lease)
             await lease.revoke(renewal)
@@ -184,8 +192,8 @@ private final class HeldLease: Sendable {
         }
     }
 
-    /// Waits for a lock or for leadership, and returns the record of the lease's key. Returns nil if the key or the
-    /// lease ends first. Throws after a signal.
+    /// Waits for a lock or for leadership, and returns the response that contains the acquired key. Returns nil if the
+    /// key or the lease is lost first. Throws after a signal.
     func acquire(_ name: String, value: String = "") async throws -> Etcdserverpb_RangeResponse? {
         let work = Task { try await client.acquire(name, value: value, lease: id) }
         let interruption = Task {
@@ -194,8 +202,10 @@ private final class HeldLease: Sendable {
         }
         let result = await work.result
         interruption.cancel()
+
         if Interruption.isRaised { throw CommandError.failure("context canceled") }
         guard !isLost, let record = try result.get() else { return nil }
+
         let watch = Task {
             try await client.waitForLoss(of: record.kvs[0])
             isKeyGone.store(true, ordering: .relaxed)
@@ -229,8 +239,10 @@ private final class HeldLease: Sendable {
 
     private func revoke(_ renewal: Task<Void, Never>) async {
         keyWatch.withLock { $0?.cancel() }
-        // Does not revoke a lost lease: the cluster may be unreachable, and the user must learn of the loss at once.
+        // A lost lease is not revoked, because the cluster may be unreachable, and the user must learn of the loss at
+        // once.
         if isGone.load(ordering: .relaxed) { return }
+
         renewal.cancel()
         var request = Etcdserverpb_LeaseRevokeRequest()
         request.id = id

@@ -42,7 +42,7 @@ struct AlarmDisarmCommand: AsyncParsableCommand {
         guard words.isEmpty else { throw CommandError.badArguments("alarm disarm command accepts no arguments") }
         let printer = try global.printer()
         let response = try await global.session { client in
-            // Disarms every alarm of the list. The result has no header, as in etcdctl.
+            // The result has no header, as in etcdctl.
             var disarmed = Etcdserverpb_AlarmResponse()
             for alarm in try await client.alarm(Etcdserverpb_AlarmRequest()).alarms {
                 var request = Etcdserverpb_AlarmRequest()
@@ -89,7 +89,9 @@ struct DefragCommand: AsyncParsableCommand {
             }
             return Output.error("\(dataDir) needs no defragmentation")
         }
+
         if ToolName.current == .etcdutl { throw CommandError.failure("required flag(s) \"data-dir\" not set") }
+
         var hasFailed = false
         for endpoint in try await selectedEndpoints(global, isCluster: cluster) {
             do {
@@ -109,6 +111,7 @@ struct DefragCommand: AsyncParsableCommand {
         let progress = ProgressDisplay(global)
         defer { progress.end() }
         progress.update("defragmenting")
+
         let observer = progress.observe {
             let before = try await client.status().dbSize
             while !Task.isCancelled {
@@ -119,6 +122,7 @@ struct DefragCommand: AsyncParsableCommand {
             }
         }
         defer { observer?.cancel() }
+
         _ = try await client.defragment()
     }
 }
@@ -139,6 +143,7 @@ struct MoveLeaderCommand: AsyncParsableCommand {
             throw CommandError.badArguments(GoText.numberError(words[0], radix: 16, isSigned: false))
         }
         let printer = try global.printer()
+
         // Only the leader accepts the request, so its endpoint is needed.
         let endpoints = try global.endpointList()
         for endpoint in endpoints {
@@ -152,6 +157,7 @@ struct MoveLeaderCommand: AsyncParsableCommand {
                 return
             }
         }
+
         let list = "[" + endpoints.joined(separator: " ") + "]"
         throw CommandError.badArguments("no leader endpoint given at \(list)")
     }

@@ -58,11 +58,13 @@ struct MakeMirrorCommand: AsyncParsableCommand {
                 "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one")
         }
         guard maxTxnOps > 0 else { throw CommandError.badArguments("--max-txn-ops must be at least 1") }
+
         try await global.session { source in
             try await destinationOptions().session { destination in
                 let mirror = try KeyMirror(
                     from: source, prefix: prefix, to: destination,
                     newPrefix: destPrefix.isEmpty && !noDestPrefix ? prefix : destPrefix, operationsMax: maxTxnOps)
+
                 let reports = Task {
                     while true {
                         try await Task.pause(for: .seconds(30))
@@ -82,6 +84,7 @@ struct MakeMirrorCommand: AsyncParsableCommand {
         (options.cert, options.key, options.cacert) = (destCert, destKey, destCacert)
         (options.insecureTransport, options.insecureSkipTLSVerify) = (destInsecureTransport, false)
         (options.user, options.password, options.authJwtToken) = (destUser, destPassword, "")
+
         if !destUser.isEmpty, !destUser.contains(":"), destPassword.isEmpty {
             guard let line = readPassword(prompt: "Destination Password: ") else {
                 throw CommandError.failure("failed to read the password")
@@ -127,6 +130,7 @@ private actor KeyMirror {
         while true {
             let page = try await source.range(request)
             if request.revision == 0 { request.revision = page.header.revision }
+
             var batch: [Etcdserverpb_RequestOp] = []
             var batchBytes = 0
             for record in page.kvs {
@@ -139,6 +143,7 @@ private actor KeyMirror {
                 batchBytes += bytes
             }
             try await write(batch)
+
             guard page.more, let last = page.kvs.last else { return request.revision }
             request.key = last.key + [0]
         }
@@ -166,9 +171,11 @@ private actor KeyMirror {
         var request = Etcdserverpb_WatchCreateRequest()
         (request.key, request.rangeEnd) = keys
         (request.startRevision, request.progressNotify) = (nextRevision, true)
+
         for try await response in try await source.watch(request, requiresLeader: true) {
             if response.canceled { throw CommandError.failure(response.reasonOfCancellation) }
             if response.created { continue }
+
             var rest = response.events[...]
             while let revision = rest.first?.kv.modRevision {
                 let events = rest.prefix { $0.kv.modRevision == revision }

@@ -58,6 +58,7 @@ struct MemberAddCommand: AsyncParsableCommand {
         guard let name = words.first else { throw CommandError.badArguments("member name not provided") }
         guard words.count == 1 else { throw CommandError.badArguments("too many arguments") }
         guard !peerUrls.isEmpty else { throw CommandError.badArguments("member peer urls not provided") }
+
         let printer = try global.printer()
         var request = Etcdserverpb_MemberAddRequest()
         request.peerUrls = try ServerURL.list(peerUrls).map(\.description)
@@ -95,7 +96,8 @@ struct MemberRemoveCommand: AsyncParsableCommand {
             try printer.memberChange(response, response.header, response.members, member: id, change: "removed from"))
     }
 
-    /// Nil unless the argument is no ID, and exactly one member has it as its name.
+    /// Looks up the argument as a member's name. Returns nil if the argument is a valid ID, or if it is not the name of
+    /// exactly one member.
     private func idOfName() async -> UInt64? {
         guard words.count == 1, !words[0].isEmpty, UInt64(words[0], radix: 16) == nil else { return nil }
         let members: [Etcdserverpb_Member]? = try? await global.session {

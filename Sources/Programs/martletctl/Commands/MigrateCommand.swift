@@ -31,6 +31,7 @@ struct MigrateToEtcdCommand: ParsableCommand {
                 try EtcdExport.run(directory: dataDir, logDirectory: walDir, progress: progress.transfer)
             }
         }
+
         var text = "\(dataDir) is ready for etcd"
         if let result {
             text += " at revision \(result.revision). Martlet's files are in \(result.keptDirectory)"

@@ -107,6 +107,7 @@ struct RoleGrantPermissionCommand: AsyncParsableCommand {
             throw CommandError.badArguments(
                 "role grant command requires role name, permission type, and key [endkey] as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthRoleGrantPermissionRequest()
         request.name = words[0]
@@ -116,8 +117,10 @@ struct RoleGrantPermissionCommand: AsyncParsableCommand {
         case "READWRITE": request.perm.permType = .readwrite
         default: throw CommandError.badArguments("invalid permission type: \(words[1])")
         }
+
         let range = try permissionRange(Array(words.dropFirst(2)), prefix: prefix, fromKey: fromKey)
         (request.perm.key, request.perm.rangeEnd) = (Data(range.key), Data(range.end))
+
         let response = try await global.session { [request] in try await $0.roleGrantPermission(request) }
         Output.write(try printer.change(response, response.header, "Role \(words[0]) updated"))
     }
@@ -140,12 +143,14 @@ struct RoleRevokePermissionCommand: AsyncParsableCommand {
             throw CommandError.badArguments(
                 "role revoke-permission command requires role name and key [endkey] as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthRoleRevokePermissionRequest()
         request.role = words[0]
         let range = try permissionRange(Array(words.dropFirst(1)), prefix: prefix, fromKey: fromKey)
         (request.key, request.rangeEnd) = (Data(range.key), Data(range.end))
         let response = try await global.session { [request] in try await $0.roleRevokePermission(request) }
+
         let keys =
             range.end.isEmpty
             ? "key \(words[1])"
@@ -160,10 +165,12 @@ private func permissionRange(
     _ words: [String], prefix: Bool, fromKey: Bool
 ) throws(CommandError) -> (key: [UInt8], end: [UInt8]) {
     if prefix, fromKey { throw .badArguments("--from-key and --prefix flags are mutually exclusive") }
+
     let key = RawText.bytes(words[0])
     // Without a key, the flags mean all keys.
     if key.isEmpty { return ([0], prefix || fromKey ? [0] : []) }
     guard words.count > 1 else { return (key, prefix ? KeyRange.prefixEnd(key) : fromKey ? [0] : []) }
+
     if prefix { throw .badArguments("unexpected endkey argument with --prefix flag") }
     if fromKey { throw .badArguments("unexpected endkey argument with --from-key flag") }
     return (key, RawText.bytes(words[1]))

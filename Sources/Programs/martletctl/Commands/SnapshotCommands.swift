@@ -41,7 +41,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
             throw CommandError.badArguments(
                 "a snapshot is not written to a terminal: name a file, or redirect standard output")
         }
-        // Like in etcdctl, every failure from here on ends with exit code 5.
+
+        // As in etcdctl, a general failure from here on has the exit code 5.
         do {
             let recipients = try encryption.read()
             try await Self.receive(format, global) {
@@ -55,16 +56,18 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
         if path != "-" { Output.write(Array("Snapshot saved at \(path)\n".utf8)) }
     }
 
-    /// Passes the snapshot of a healthy member to a target, which is made once the member has answered.
+    /// Streams the snapshot of a healthy member to a target, which is created only after the member has responded.
     static func receive(
         _ format: SnapshotFormatName, _ global: GlobalOptions, into makeTarget: () throws -> any SnapshotTarget
     ) async throws {
         try await global.session(endpoints: [try await global.healthyEndpoint()]) { client in
             let stream = try await client.snapshot(isCompressed: format == .martlet)
             let file = try failingCommand(makeTarget)
+
             let progress = ProgressDisplay(global)
             defer { progress.end() }
             progress.update("saving")
+
             var doneBytes = 0
             do {
                 for try await part in stream {

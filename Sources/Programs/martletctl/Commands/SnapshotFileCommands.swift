@@ -35,15 +35,18 @@ struct SnapshotConvertCommand: ParsableCommand {
     func run() throws {
         let progress = ProgressDisplay(global)
         defer { progress.end() }
+
         try failingCommand {
             let saved = try SavedSnapshot(path: file, checksHash: !skipHashCheck, progress: progress.transfer)
             let format = format ?? (saved.hasEtcdFormat ? .martlet : .etcd)
             let target = try SnapshotFile(partOf: newFile)
+
             try saved.withStore(in: parentDirectory(of: newFile)) { store in
                 let own = SnapshotStream.Format.martlet(
                     clusterID: saved.image.clusterID, memberID: saved.image.memberID)
                 let stream = try SnapshotStream(
                     format == .etcd ? .etcd(storageVersion: nil) : own, reader: try store.makeImageReader())
+
                 var doneBytes = 0
                 while let chunk = try stream.nextChunk() {
                     try chunk.withUnsafeBytes(target.append)
@@ -53,6 +56,7 @@ struct SnapshotConvertCommand: ParsableCommand {
                         "writing", done: doneBytes, total: rest.map { doneBytes + Int($0) })
                 }
             }
+
             try target.finish()
             progress.print("Snapshot saved at \(newFile) in the format \(format.rawValue)\n")
         }

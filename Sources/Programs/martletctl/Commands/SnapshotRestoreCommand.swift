@@ -107,6 +107,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("snapshot restore requires exactly one argument")
         }
+
         let name = name ?? SnapshotRestore.defaultName
         // An unset variable in `--name $NAME` makes the next flag the name.
         guard !name.hasPrefix("--") else {
@@ -114,6 +115,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         }
         let dataDir = dataDir.isEmpty && standsInForEtcd ? name + ".etcd" : dataDir
         guard !dataDir.isEmpty else { throw CommandError.failure("required flag(s) \"data-dir\" not set") }
+
         let bump = bumpRevision ?? Self.revisionBump
         let marks = markCompacted ?? (bump > 0)
         guard marks == (bump > 0) else {
@@ -123,6 +125,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         guard replace || !ignoreRunningMembers else {
             throw CommandError.badArguments("--ignore-running-members needs --replace")
         }
+
         var restore = SnapshotRestore(source: location.settings(words[0]), dataDirectory: Self.withoutSlashes(dataDir))
         restore.logDirectory = Self.withoutSlashes(walDir)
         restore.revisionBump = bump
@@ -141,11 +144,14 @@ struct SnapshotRestoreCommand: ParsableCommand {
         restore.peerURLs = initialAdvertisePeerURLs
         restore.endsHistory = endHistory
         restore.ignoresRunningMembers = ignoreRunningMembers
+
         let outcome = try global.showingProgress { progress in
             try restore.run(progress: progress.transfer) { Output.error("Warning: \($0)") }
         }
+
         if let replacement = outcome.replacement { Output.error(replacement) }
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
+
         let result = outcome.result
         var text =
             "Snapshot restored to \(Self.withoutSlashes(dataDir)): member \(outcome.memberID.rawValue.hex()) of cluster "

@@ -41,6 +41,7 @@ func readTxn(
             try take(trimmed)
         }
     }
+
     var request = Etcdserverpb_TxnRequest()
     try block("compares:") { (line) throws(CommandError) in request.compare.append(try TxnGrammar.compare(line)) }
     try block("success requests (get, put, del):") { (line) throws(CommandError) in

@@ -19,6 +19,7 @@ enum TxnGrammar {
         guard let bracket = line.firstIndex(of: UInt8(ascii: "(")) else {
             throw .invalidInput("malformed comparison: \(shown)")
         }
+
         let target = String(decoding: line[..<bracket], as: UTF8.self)
         var scanner = Scanner(rest: line[(bracket + 1)...])
         let key = scanner.quoted()
@@ -31,6 +32,7 @@ enum TxnGrammar {
         guard let result = results[operation] else {
             throw .invalidInput("malformed comparison: \(shown) (unknown operator \(operation))")
         }
+
         var compare = Etcdserverpb_Compare()
         compare.key = Data(key)
         compare.result = result
@@ -51,6 +53,7 @@ enum TxnGrammar {
             }
             return number
         }
+
         switch target {
         case "ver", "version":
             compare.target = .version
@@ -86,11 +89,13 @@ enum TxnGrammar {
         }
         // The parser's time is quadratic in the number of words.
         guard words.count <= 256 else { throw .invalidInput("a txn request has more than 256 words: quote its value") }
+
         let name = words.removeFirst()
         // The arguments have the forms of the command line, but take no values from the environment.
         func parse<Arguments: ParsableArguments>(_: Arguments.Type, _ flags: DeclaredFlags) -> Arguments? {
             try? Arguments.parse(FlagScan(words.map(RawText.string), flags: flags).arguments())
         }
+
         var operation = Etcdserverpb_RequestOp()
         switch String(decoding: name, as: UTF8.self) {
         case "get":

@@ -30,6 +30,7 @@ struct UserAddCommand: AsyncParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("user add command requires user name as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserAddRequest()
         request.name = words[0]
@@ -45,6 +46,7 @@ struct UserAddCommand: AsyncParsableCommand {
                 request.password = try newPassword(of: words[0], isInteractive: interactive)
             }
         }
+
         let response = try await global.session { [request] in try await $0.userAdd(request) }
         Output.write(try printer.change(response, response.header, "User \(request.name) created"))
     }
@@ -62,6 +64,7 @@ struct UserDeleteCommand: AsyncParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("user delete command requires user name as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserDeleteRequest()
         request.name = words[0]
@@ -84,11 +87,13 @@ struct UserGetCommand: AsyncParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("user get command requires user name as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserGetRequest()
         request.name = words[0]
         let response = try await global.session { [request] in try await $0.userGet(request) }
         guard detail else { return Output.write(try printer.user(response, name: words[0])) }
+
         Output.write(Array("User: \(words[0])\n".utf8))
         for role in response.roles {
             var request = Etcdserverpb_AuthRoleGetRequest()
@@ -130,6 +135,7 @@ struct UserPasswordCommand: AsyncParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("user passwd command requires user name as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserChangePasswordRequest()
         request.name = words[0]
@@ -151,6 +157,7 @@ struct UserGrantRoleCommand: AsyncParsableCommand {
         guard words.count == 2 else {
             throw CommandError.badArguments("user grant command requires user name and role name as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserGrantRoleRequest()
         (request.user, request.role) = (words[0], words[1])
@@ -172,6 +179,7 @@ struct UserRevokeRoleCommand: AsyncParsableCommand {
         guard words.count == 2 else {
             throw CommandError.badArguments("user revoke-role requires user name and role name as its argument")
         }
+
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserRevokeRoleRequest()
         (request.name, request.role) = (words[0], words[1])
@@ -188,6 +196,7 @@ private func newPassword(of user: String, isInteractive: Bool) throws(CommandErr
         let word = (input.nextLine() ?? []).split(separator: UInt8(ascii: " ")).first ?? []
         return String(decoding: word, as: UTF8.self)
     }
+
     guard let first = readPassword(prompt: "Password of \(user): ") else {
         throw .badArguments("failed to ask password: EOF")
     }

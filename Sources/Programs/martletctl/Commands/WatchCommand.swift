@@ -39,6 +39,7 @@ struct WatchArguments: ParsableArguments {
         }
         guard !words.isEmpty else { throw .badArguments("bad number of arguments") }
         if words.count > 1, prefix { throw .badArguments("`range_end` and `--prefix` are mutually exclusive") }
+
         var request = Etcdserverpb_WatchCreateRequest()
         (request.key, request.rangeEnd) = try keyRange(
             words, command: "watch", prefix: prefix, fromKey: false)
@@ -65,6 +66,7 @@ struct WatchCommand: AsyncParsableCommand {
         let printer = try global.printer()
         if printer.format == .table { throw printer.unsupported }
         ConnectionFailures.printAsTheyHappen()
+
         if interactive {
             try await global.withClient { client in
                 let watcher = Watcher(client: client, printer: printer)
@@ -72,6 +74,7 @@ struct WatchCommand: AsyncParsableCommand {
             }
             return
         }
+
         let request = try arguments.request(environment: Environment.value)
         let command = arguments.command
         try await global.withClient { client in
@@ -92,6 +95,7 @@ struct WatchCommand: AsyncParsableCommand {
             }
         }
         defer { running.cancel() }
+
         var input = StandardInput()
         while let line = input.nextLine() {
             let shown = String(decoding: line, as: UTF8.self)
@@ -120,8 +124,8 @@ struct WatchCommand: AsyncParsableCommand {
     }
 }
 
-/// Runs watches on one stream and prints their events. Continues on another connection after a failure. Owner: the
-/// actor.
+/// Runs watches on one stream and prints their events. If the stream fails, it opens another, and resumes each watch
+/// after the last revision that the watch has delivered.
 private actor Watcher {
     private struct Watch {
         var request: Etcdserverpb_WatchCreateRequest
@@ -136,6 +140,7 @@ private actor Watcher {
     /// Maps the server's watch IDs of the current stream to indexes in `watches`.
     private var numbers: [Int64: Int] = [:]
     private var stream: EtcdClient.WatchStream?
+    /// The continuation of `run` while it waits for the first watch, as in interactive mode.
     private var waiter: CheckedContinuation<Void, Never>?
 
     init(client: EtcdClient, printer: Printer) {
@@ -162,6 +167,7 @@ private actor Watcher {
     /// Prints events until the server cancels a watch, which gives exit code 5, or refuses the call.
     func run() async throws {
         if watches.isEmpty { await withCheckedContinuation { waiter = $0 } }
+
         while true {
             do {
                 let stream = try await client.watchStream()
@@ -189,26 +195,32 @@ private actor Watcher {
         if response.created, !pending.isEmpty {
             let index = pending.removeFirst()
             numbers[response.watchID] = index
+            // A watch for new events gets a fixed start revision, so that it misses no event during a reconnection.
             if watches[index].request.startRevision == 0 {
                 watches[index].request.startRevision = response.header.revision + 1
             }
             if !response.canceled { return }
         }
+
         if response.canceled {
             Output.error("watch was canceled (\(response.reasonOfCancellation))")
             if printer.format != .simple { Output.write(try printer.watch(response)) }
             throw CommandError(.interrupted, "watch is canceled by the server")
         }
+
+        // The start revision advances, so that a new stream does not repeat the events.
         let index = numbers[response.watchID]
         if let index, response.deliveredRevision >= watches[index].request.startRevision, !response.fragment {
             watches[index].request.startRevision = response.deliveredRevision + 1
         }
+
         let isProgress = response.events.isEmpty && response.header.revision != 0
-        // A progress response applies to every watch of the stream.
+        // A progress response that names no watch applies to all watches of the stream, and is printed for each.
         for _ in 0..<(isProgress && index == nil ? numbers.count : 1) {
             if isProgress { Output.write(Array("progress notify: \(response.header.revision)\n".utf8)) }
             Output.write(try printer.watch(response))
         }
+
         guard let index, !watches[index].command.isEmpty else { return }
         for event in response.events {
             try EventCommand.run(watches[index].command, event: event, revision: response.header.revision)
@@ -245,6 +257,7 @@ private enum EventCommand {
             "ETCD_WATCH_REVISION": "\(revision)", "ETCD_WATCH_EVENT_TYPE": "\"\(Printer.kind(event))\"",
             "ETCD_WATCH_KEY": GoText.quoted(event.kv.key), "ETCD_WATCH_VALUE": GoText.quoted(event.kv.value),
         ]
+
         let failure: String?
         do {
             let status = try ChildCommand.run(command, variables: variables)
@@ -252,6 +265,7 @@ private enum EventCommand {
         } catch {
             failure = error.message
         }
+
         if let failure {
             Output.error("command \(GoText.quoted(command.joined(separator: " "))) error (\(failure))")
             throw .failure("")

@@ -22,21 +22,25 @@ struct ConsoleCommand: AsyncParsableCommand {
         let port = Int(self.port)
         try await global.session { client in
             try await Self.checkConsole(client)
-            // Swift's default generator is the kernel's.
+
+            // Swift's default generator takes its bytes from the kernel, so it is safe for a secret.
             let secret = (0..<16).map { _ in UInt8.random(in: 0...255) }.hex()
             let server = try await GRPCServer.make(
                 group: global.eventLoops, dispatcher: { _ in NoCalls() },
                 responder: { _, _ in ConsoleRelay(client: client, secret: secret) })
+
             let address: SocketAddress
             do {
                 let listener = GRPCServer.Listener(address: .tcp(host: "127.0.0.1", port: port), isGRPCEnabled: false)
                 address = try await server.bind(listener)
             } catch { throw CommandError.failure("cannot listen on 127.0.0.1:\(port): \(error)") }
+
             Interruption.catchSignals()
             let bound = address.port ?? port
             Output.write(text: "http://127.0.0.1:\(bound)/\(secret)/console/\n")
             Output.error("Open this link. Ctrl-C closes it. For a browser on another machine, first run there:")
             Output.error("  ssh -L \(bound):127.0.0.1:\(bound) THIS_HOST")
+
             await Interruption.wait()
             await server.shutdown(gracePeriod: .zero)
         }
@@ -46,7 +50,8 @@ struct ConsoleCommand: AsyncParsableCommand {
         let response = try await client.send(
             ConsoleRelay.request("GET", "/console/"), timeout: client.configuration.requestTimeout)
         if response.status == 200 { return }
-        // A gRPC call fails with advice, if the port wants TLS.
+
+        // The port may require TLS. A gRPC call then fails with an error that says so.
         if response.status == 400 { _ = try await client.status() }
         let reason = String(response.text.prefix(200).prefix { !$0.isNewline })
         throw CommandError.failure(

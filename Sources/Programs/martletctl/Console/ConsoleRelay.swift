@@ -6,7 +6,7 @@ import NIOCore
 /// loop.
 ///
 /// The secret is in the path and not in a cookie, because a browser sends a cookie to every port of the host, and so to
-/// other users' programs. Nothing but the console is passed on, so the link cannot change the store.
+/// other users' processes. Only requests for the console are relayed, so the link cannot change the store.
 final class ConsoleRelay: HTTPResponder {
     /// A scan of all keys may take this long.
     private static let timeout = TimeAmount.minutes(10)
@@ -30,26 +30,30 @@ final class ConsoleRelay: HTTPResponder {
         guard let path = consolePath(request.path) else {
             return reply.send(HTTPResponse(status: 404, text: "Open the whole link that martletctl console printed.\n"))
         }
-        // The member cannot judge the origin, because the request reaches it from this program.
+
+        // The origin is checked here, because the member sees only this process as the sender.
         guard !(path.hasPrefix("/console/api/") && request.isCrossOrigin) else {
             return reply.send(HTTPResponse(status: 403, text: "the console does not respond to other web sites\n"))
         }
+
         var passed = Self.request(request.method, path + (request.query.isEmpty ? "" : "?" + request.query))
         if request.method == "POST" { passed.body = Array(request.body.readableBytesView) }
         let hasOwnUser = client.configuration.credentials != nil || client.configuration.token != nil
         if !hasOwnUser, let token = request.header("authorization") { passed.headers.append(("Authorization", token)) }
+
         let response = reply.eventLoop.makeFutureWithTask { [client, passed] in
             await ConsoleRelay.respond(passed, client)
         }
         response.whenSuccess { reply.send($0) }
     }
 
-    /// The path behind the secret; nil unless the secret is right and the path is one of the console.
+    /// Returns the path after the secret; nil unless the secret is correct and the path belongs to the console.
     private func consolePath(_ path: String) -> String? {
         let bytes = Array(path.utf8)
         // The comparison takes the same time wherever the first wrong byte is.
         let difference = zip(bytes, prefix).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) }
         guard bytes.count > prefix.count, difference == 0 else { return nil }
+
         let rest = String(decoding: bytes[prefix.count...], as: UTF8.self)
         let isPlain = rest.split(separator: "/").allSatisfy { part in
             !part.hasPrefix(".") && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }

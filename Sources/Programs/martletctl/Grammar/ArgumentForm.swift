@@ -16,16 +16,17 @@ struct ArgumentForm {
         "--generate-completion-script", "---completion", "--experimental-dump-help", "--help-hidden", "-help",
     ]
 
-    /// The names of the command, its words, its flags, and then `--` and the rest.
+    /// The converted command line: the command's names, its positional arguments, its flags, and then `--` and the
+    /// rest.
     private(set) var arguments: [String]
     /// The line that follows an error in the arguments.
     let advice: String
     /// The environment variables that the host adds for the command.
     private(set) var variables: [String: String] = [:]
 
-    /// - Parameters:
-    ///   - host: gives the values that the environment lacks too, but not under etcd's names.
-    ///   - environment: gives the values of missing global flags.
+    /// - Parameter host: Supplies defaults for flags that neither the command line nor the environment sets. It is
+    ///   ignored if the tool runs as etcdctl or etcdutl.
+    /// - Parameter environment: Supplies the values of missing global flags.
     init(
         _ line: [String], tool: ToolName = .current, host: OwnHost? = nil, environment: (String) -> String?
     ) throws(CommandError) {
@@ -39,6 +40,7 @@ struct ArgumentForm {
             arguments = line
             return
         }
+
         var flags = DeclaredFlags(of: tree.command)
         let ignored = Self.ignoredNames[tree.path.joined(separator: " ")]?.filter { flags[$0] == nil } ?? []
         for name in ignored { flags.add(.init(name: name, takesValue: true), as: name) }
@@ -54,6 +56,7 @@ struct ArgumentForm {
             }
         }
         scan.given.removeAll { ignored.contains($0.flag.name) }
+
         if tree.path == ["bench"] {
             scan.passWords()
         } else if let name = ["--help", "--version"].first(where: { scan.value($0) == "true" }) {
@@ -62,20 +65,23 @@ struct ArgumentForm {
         } else if tree.isGroup {
             return
         }
-        // A command that has no endpoints may have a `--key` of another meaning.
+
+        // The environment applies only to commands with endpoints. In other commands, `--key` may have another meaning.
         if tool != .etcdutl, flags["--endpoints"] != nil {
             try scan.addMissing(flags, isOfEndpoint: tree.path.first == "endpoint", environment)
         }
         if tool == .martletctl, let host {
             variables = scan.addDefaults(of: host, command: tree.path, flags: flags, environment: environment)
         }
+
         scan.joinEndpoints()
         arguments += scan.arguments(allowsOctal: tool != .martletctl)
     }
 }
 
 extension FlagScan {
-    /// Adds the global flags that only the environment has. In etcdctl `endpoint --cluster` is one of them.
+    /// Takes the global flags that the command line lacks from the `ETCDCTL_` variables. As in etcdctl, the flag
+    /// `--cluster` of the `endpoint` commands has a variable too.
     fileprivate mutating func addMissing(
         _ flags: DeclaredFlags, isOfEndpoint: Bool, _ environment: (String) -> String?
     ) throws(CommandError) {
@@ -89,7 +95,7 @@ extension FlagScan {
         }
     }
 
-    /// Makes one list of all `--endpoints`. Each is a line of CSV, whose fields may be quoted.
+    /// Merges repeated `--endpoints` flags into one. Each value is a line of CSV, whose fields may be quoted.
     fileprivate mutating func joinEndpoints() {
         let lists = given.filter { $0.flag.name == "--endpoints" }
         guard let flag = lists.first?.flag else { return }
@@ -97,11 +103,12 @@ extension FlagScan {
             let field = field.trimmed
             return field.hasPrefix("\"") && field.hasSuffix("\"") ? String(field.dropFirst().dropLast()) : field
         }
+
         given.removeAll { $0.flag.name == flag.name }
         given.append(Given(flag: flag, value: endpoints.joined(separator: ",")))
     }
 
-    /// Moves the words and a request for help behind `--`, for a command that passes them to another program.
+    /// Moves the positional arguments and `--help` after `--`, for a command that passes them to another binary.
     fileprivate mutating func passWords() {
         tail = ["--"] + words + (value("--help") == "true" ? ["--help"] : []) + tail.dropFirst()
         words = []

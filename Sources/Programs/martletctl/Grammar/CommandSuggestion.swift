@@ -1,7 +1,7 @@
 import ArgumentParser
 import MartletPrimitives
 
-/// Finds the commands that a user may have meant by a word that is no command.
+/// Finds the commands that a user may have meant by an unknown command name.
 enum CommandSuggestion {
     /// The commands of `group` that begin with `word` or are closest to it, and those one level deeper that have
     /// exactly this name, such as `snapshot restore` for `restore`. Empty if nothing is close.
@@ -15,7 +15,8 @@ enum CommandSuggestion {
         let completions = names.filter { word.count >= 2 && $0.hasPrefix(word) }
         if !completions.isEmpty { return completions }
 
-        // Two changes turn most short words into some command, so there they count only if they swap letters.
+        // Two edits turn most short words into some command. A short word is therefore allowed only one edit, unless it
+        // has the same letters as the command.
         let close = names.filter { name in
             editDistance(name, word) <= (word.count > 4 || name.sorted() == word.sorted() ? 2 : 1)
         }

@@ -1,8 +1,8 @@
 import ArgumentParser
 import MartletToolSupport
 
-/// Finds the command that arguments name, by the rules of cobra, the command parser of etcd's tools: flags may stand
-/// before and between the names, and a name may be shortened.
+/// Finds the command that a command line names, by the rules of cobra, the command parser of etcd's tools: flags may
+/// appear before and between the names, and a name may be abbreviated.
 struct CommandTree {
     /// The names that may be shortened, by their group. Only etcd's own names count, so that a command of Martlet never
     /// changes the meaning of a script for etcd. Names of etcd 3.5 come first, because later ones made some of its short
@@ -43,7 +43,7 @@ struct CommandTree {
 
     private var commandPath: String { ([tool.rawValue] + path).joined(separator: " ") }
 
-    /// Throws if a word in the place of a name is none.
+    /// Throws if a group of commands is followed by a word that names none of them.
     init(_ all: [String], tool: ToolName) throws(CommandError) {
         self.tool = tool
         var rest = all[...]
@@ -75,7 +75,7 @@ struct CommandTree {
         command.configuration.subcommands.first { $0._commandName == name || $0.configuration.aliases.contains(name) }
     }
 
-    /// The only name that begins with `word`.
+    /// Expands an abbreviated command name. Returns nil if no name begins with `word`, or if several do.
     private func fullName(_ word: String) -> String? {
         let group = ([tool == .etcdutl ? "etcdutl" : "etcdctl"] + path).joined(separator: " ")
         for names in Self.abbreviable[group] ?? [] {
@@ -85,7 +85,8 @@ struct CommandTree {
         return nil
     }
 
-    /// Judges a flag before the command is known, by all commands that may follow.
+    /// Returns whether a flag takes the next argument as its value. The command is not known yet, so the flags of all
+    /// commands in the current group are consulted. An unknown flag is assumed to take a value.
     private func takesNextArgument(_ argument: String) -> Bool {
         let (spelling, attached) = FlagScan.parts(argument)
         guard attached.isEmpty else { return false }

@@ -14,9 +14,10 @@ struct DeclaredFlags: Sendable {
     /// The flags by each of their spellings, such as `-w` and `--write-out`.
     private(set) var bySpelling: [String: Flag] = [:]
 
-    /// Reads the flags of a command and of all commands below it. A switch wins over an option of the same name.
+    /// Reads the flags of a command and of all its subcommands. If a name is a switch in one command and takes a value
+    /// in another, it counts as a switch.
     init(of type: any ParsableArguments.Type) {
-        // The parser describes its commands in no other form than this JSON.
+        // ArgumentParser exposes a command's flags only through this JSON dump.
         let description = try? JSONDecoder().decode(Description.self, from: Data(type._dumpHelp().utf8))
         guard let description else { preconditionFailure("the parser's description of \(type) cannot be read") }
         add(description.command)

@@ -2,31 +2,35 @@ import Glibc
 import MartletHost
 import MartletHostPlans
 
-/// Adds what a command line leaves out and the host knows. A flag or a variable always wins.
+/// Completes a command line with this host's endpoint, TLS files and backup location. A flag or an environment variable
+/// that the user has set always takes precedence.
 extension FlagScan {
-    /// The commands whose one word is a backup location, and that change nothing.
+    /// The commands whose only positional argument is a backup location, which defaults to the host's.
     private static let takersOfLocation = ["list", "verify", "log", "remove"].map { ["backup", $0] }
 
-    /// Returns the variables that the command needs for the host's bucket.
+    /// Adds the host's defaults. Returns the environment variables that the command needs for the host's S3 bucket.
     mutating func addDefaults(
         of host: OwnHost, command: [String], flags: DeclaredFlags, environment: (String) -> String?
     ) -> [String: String] {
         let namesEndpoint = value("--endpoints") != nil || value("--discovery-srv") != nil
-        // `migrate from-kine` connects to kine, with the TLS files of the global options.
+        // `migrate from-kine` gets no defaults, because it uses the global TLS flags to connect to kine.
         if !namesEndpoint, flags["--endpoints"] != nil, command != ["migrate", "from-kine"] {
             let namesFiles = ["--cacert", "--cert", "--key"].contains { value($0) != nil }
             let readsSettings = command == ["doctor"] && !namesFiles
             if let access = host.recordedAccess ?? (readsSettings ? host.accessBySettings : nil) { add(access, flags) }
         }
+
         guard let record = host.record else { return [:] }
         if access(host.root + record.identityFile, R_OK) == 0 { addDefault("--identity", record.identityFile, flags) }
+
         let location = host.backupLocation
         guard !location.isEmpty else { return [:] }
         if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
-        // Only backups know times.
+        // Only backups record the times of changes, so a flag with a time implies them as the source.
         if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
         let continuesInBackups = command == ["deleted"] || command == ["resource", "history"]
         if continuesInBackups, value("--from") == nil, !namesEndpoint { addDefault("--backups", location, flags) }
+
         let named = words + [value("--from"), value("--backups")].compactMap { $0 }
         guard location.hasPrefix("s3://"), named.contains(location) else { return [:] }
         // A key's ID and its secret must come from the same source.

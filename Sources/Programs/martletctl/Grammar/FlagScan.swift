@@ -5,6 +5,7 @@ import MartletToolSupport
 /// Flags and words may alternate, up to `--`. An option takes the next argument as its value, whatever it looks like. A
 /// switch takes a value only after `=`. Short switches may be combined, and a short option's value may follow at once.
 struct FlagScan {
+    /// One occurrence of a flag, with its value.
     struct Given {
         var flag: DeclaredFlags.Flag
         /// "true" or "false" for a switch.
@@ -17,13 +18,14 @@ struct FlagScan {
         "--max-txn-ops", "--max-request-bytes", "--max-recv-bytes", "--bump-revision",
     ]
 
+    /// The positional arguments before `--`.
     var words: [String] = []
     var given: [Given] = []
     /// `--` and the arguments after it.
     var tail: [String] = []
     private let flags: DeclaredFlags
 
-    /// - Parameter keepsUnknown: an unknown flag counts as a word, and is no error.
+    /// - Parameter keepsUnknown: True to treat an unknown flag as a positional argument instead of an error.
     init(_ arguments: [String], flags: DeclaredFlags, keepsUnknown: Bool = false) throws(CommandError) {
         self.flags = flags
         var rest = arguments[...]
@@ -61,6 +63,7 @@ struct FlagScan {
             let text = GoText.quoted(value)
             throw .failure("invalid argument \(text) for \(source): strconv.ParseBool: parsing \(text): invalid syntax")
         }
+
         given.removeAll { $0.flag.name == flag.name }
         given.append(Given(flag: flag, value: "\(isOn)"))
     }
@@ -75,7 +78,8 @@ struct FlagScan {
             if item.flag.takesValue {
                 let number = Self.integerNames.contains(name) ? GoText.integer(item.value, allowsOctal) : nil
                 let value = number.map { "\($0)" } ?? item.value
-                // The parser takes a separate value for a flag if it begins with a dash, and drops an empty one after `=`.
+                // ArgumentParser mistakes a separate value for a flag if it begins with a dash, so such a value is
+                // attached with `=`. Other values stay separate, because the parser drops an empty value after `=`.
                 arguments += Self.isFlag(value) ? ["\(name)=\(value)"] : [name, value]
             } else if item.value == "true" {
                 arguments.append(name)
@@ -90,6 +94,7 @@ struct FlagScan {
         let (spelling, attached) = Self.parts(argument)
         if spelling == "--" || spelling.hasPrefix("---") { throw .failure("bad flag syntax: \(argument)") }
         guard let flag = flags[spelling] else { throw .failure("unknown flag: \(spelling)") }
+
         var value: String? = attached.isEmpty ? "true" : Self.withoutFirst(attached)
         if attached.isEmpty, flag.takesValue { value = rest.popFirst() }
         guard let value else { throw .failure("flag needs an argument: \(spelling)") }
@@ -103,6 +108,7 @@ struct FlagScan {
             let context = "'\(Self.withoutFirst(spelling))' in \(letters)"
             guard let flag = flags[spelling] else { throw .failure("unknown shorthand flag: \(context)") }
             let source = "\"\(spelling), \(flag.name)\" flag"
+
             if attached.utf8.first == UInt8(ascii: "=") {
                 return try add(flag, Self.withoutFirst(attached), source: source)
             }

@@ -1,19 +1,22 @@
 import MartletToolSupport
 import RemoteStore
 
-/// kubectl's way to read objects: `get KIND` with a flag that only objects have is `resource get KIND`, and `-w` without
-/// an output format is `--watch`. Under etcd's names `get` always reads keys.
+/// Translates kubectl's syntax for objects. `get KIND` with a flag that only objects have means `resource get KIND`,
+/// and `-w` without an output format means `--watch`. If the tool runs as etcdctl or etcdutl, `get` always reads keys.
 enum ObjectForm {
     /// The arguments for `resource get`; nil if the command does not read objects.
     static func scan(_ tree: CommandTree, flags: DeclaredFlags, tool: ToolName) throws(CommandError) -> FlagScan? {
         let arguments = spellingOutWatch(tree.arguments)
         if tree.path == ["resource", "get"] { return try? FlagScan(arguments, flags: flags) }
         guard tree.path == ["get"], tool == .martletctl else { return nil }
+
+        // A line that is valid for keys reads keys, unless `-w` has taken another flag as its value, as in `-w -A`.
         if let keys = try? FlagScan(tree.arguments, flags: flags), !FlagScan.isFlag(keys.value("--write-out") ?? ""),
             !tree.arguments.contains("-wA")
         {
             return nil
         }
+
         let objectFlags = DeclaredFlags(of: ResourceGetCommand.self)
         guard let scan = try? FlagScan(arguments, flags: objectFlags.merged(with: flags)),
             scan.given.contains(where: { flags[$0.flag.name] == nil })
@@ -42,7 +45,7 @@ enum ObjectForm {
         }
     }
 
-    /// The advice for words that name no key but a kind; nil for other words.
+    /// Suggests `resource get` if the arguments of a `get` that found no key name a built-in kind; nil otherwise.
     static func advice(_ words: [String]) -> String? {
         guard let (kind, names) = try? ObjectWords.parse(words, resource: nil), KubernetesKinds.kind(named: kind) != nil
         else { return nil }
@@ -50,6 +53,7 @@ enum ObjectForm {
             + (["martletctl resource get", kind] + names).joined(separator: " ")
     }
 
+    /// Replaces kubectl's `-w` with `--watch`, because `-w` otherwise means `--write-out`.
     private static func spellingOutWatch(_ arguments: [String]) -> [String] {
         let head = arguments.prefix { $0 != "--" }
         let spelled = head.indices.flatMap { index -> [String] in

@@ -50,6 +50,7 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
         let plan = try plan()
         let progress = ProgressDisplay(global)
         defer { progress.end() }
+
         do {
             let copy = KineImport(try await openSource(progress.kine))
             let result = try copy.run(plan, progress: progress.kine)
@@ -81,8 +82,10 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
             for warning in file.warnings { Output.error(warning) }
             return file
         }
+
         let endpoint = try KineEndpoint(address, beside: dataDir, progress: progress)
         try await global.session(endpoints: [address]) { try await endpoint.begin($0) }
+
         var options = global
         options.maxRecvBytes = KineEndpoint.pageBytesMax
         let pageTimeout = GoDuration.seconds(KineEndpoint.pageTimeoutSeconds)
@@ -101,9 +104,10 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
             default: throw TransferError("\(source) is not a file: name kine's state.db")
             }
         }
+
         guard let colon = source.firstIndex(of: ":") else { return nil }
         if ServerURL.scheme(of: source) == nil, source[colon...].hasPrefix("://") {
-            // The rest of a database's URL may have a password.
+            // The error shows only the scheme, because the rest of a database's URL may contain a password.
             throw TransferError(
                 "\(source[..<colon]):// is neither a file nor an endpoint: name state.db, or start kine on the "
                     + "database and name kine's endpoint")

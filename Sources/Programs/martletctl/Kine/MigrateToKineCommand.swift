@@ -45,6 +45,7 @@ struct MigrateToKineCommand: AsyncParsableCommand {
         guard (0...KineExport.revisionMax).contains(revisionAbove) else {
             throw CommandError.badArguments("--revision-above must be between 0 and \(KineExport.revisionMax)")
         }
+
         let result: KineExport.Result
         if let dataDir {
             result = try global.showingProgress { progress in
@@ -55,11 +56,12 @@ struct MigrateToKineCommand: AsyncParsableCommand {
         } else {
             result = try await exportRunningStore()
         }
+
         for warning in result.warnings { Output.error(warning) }
         for line in result.account(of: file) { Output.write(text: line + "\n") }
     }
 
-    /// - Parameter opened: Called when the file's name is no longer needed.
+    /// - Parameter opened: Called once the snapshot is open, after which its file may be removed.
     private func exportSnapshot(
         at path: String, opened: () -> Void = {}
     ) throws -> (result: KineExport.Result, storeRevision: Int64) {
@@ -78,7 +80,9 @@ struct MigrateToKineCommand: AsyncParsableCommand {
         let path: String = directory.path("snapshot")
         try await SnapshotSaveCommand.receive(.martlet, global) { try SnapshotFile(partOf: path) }
         let (result, storeRevision) = try exportSnapshot(at: path) { directory.remove() }
-        // The revision alone would not tell, because keys go on expiring after k3s has stopped.
+
+        // This looks for keys that were written during the export. A higher revision alone would not prove such a
+        // write, because keys continue to expire after k3s has stopped.
         var request: Etcdserverpb_RangeRequest = Etcdserverpb_RangeRequest()
         request.key = Data([0])
         request.rangeEnd = Data([0])

@@ -16,6 +16,7 @@ extension Printer {
             cells.append(version)
             headings.append("VERSION")
         }
+
         return try print(
             nil, simple: { $0.line(cells.joined(separator: ", ")) },
             json: { json in

@@ -95,11 +95,13 @@ extension Printer {
             text.line("lease \(lease) already expired")
             return
         }
+
         let granted = "lease \(lease) granted with TTL(\(response.grantedTtl)s), remaining(\(response.ttl)s)"
         guard withKeys else {
             text.line(granted)
             return
         }
+
         var line = Array((granted + ", attached keys([").utf8)
         for (index, key) in response.keys.enumerated() {
             if index > 0 { line.append(UInt8(ascii: " ")) }

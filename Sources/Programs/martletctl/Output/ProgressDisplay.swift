@@ -19,7 +19,7 @@ final class ProgressDisplay: Sendable {
         var unit = ""
         var start = NIODeadline.now()
         var isDrawn = false
-        /// Nil if nothing is shown.
+        /// The timer that redraws the progress; nil if no progress is shown, and after `end`.
         var timer: RepeatedTask?
     }
 
@@ -29,6 +29,7 @@ final class ProgressDisplay: Sendable {
     init(_ global: GlobalOptions) {
         isJSON = global.writeOut == "json"
         guard isJSON || isatty(2) == 1 else { return }
+
         let timer = global.eventLoops.next().scheduleRepeatedTask(
             initialDelay: Self.delay, delay: .milliseconds(isJSON ? 500 : 200)
         ) { _ in self.draw() }
@@ -43,6 +44,7 @@ final class ProgressDisplay: Sendable {
         }
     }
 
+    /// The progress callback for the operations of DataTransfer.
     var transfer: TransferProgress { { self.update($0, done: $1 == 0 && $2 == nil ? nil : $1, total: $2) } }
 
     /// Writes to stdout without mixing the text into the progress line.
@@ -74,9 +76,11 @@ final class ProgressDisplay: Sendable {
     private func draw() {
         state.withLock { state in
             guard state.timer != nil, !state.step.isEmpty else { return }
+
             let elapsed = Double((NIODeadline.now() - state.start).nanoseconds) / 1e9
             let remaining = remainingSeconds(done: state.done ?? 0, total: state.total, elapsedSeconds: elapsed)
             if isJSON { return Output.error(Self.json(state, elapsed, remaining)) }
+
             // Cuts the line at the terminal's width, because a wrapped line could not be erased.
             var size = winsize()
             let columns = ioctl(2, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0 ? Int(size.ws_col) : 80
@@ -104,9 +108,11 @@ final class ProgressDisplay: Sendable {
             let filled = Int(Double(done) / Double(total) * Double(barWidth))
             parts.append("[" + String((0..<barWidth).map { $0 < filled ? "#" : "-" }) + "]")
         }
+
         let isBytes = state.unit == "bytes"
         let amounts = [state.done, state.total].compactMap { $0 }.map { isBytes ? Wording.bytes($0) : "\($0)" }
         if !amounts.isEmpty { parts.append(amounts.joined(separator: " of ") + (isBytes ? "" : " " + state.unit)) }
+
         let time = Wording.duration(max(1, (remaining ?? elapsed).rounded()))
         return (parts + [remaining == nil ? "for \(time)" : "about \(time) left"]).joined(separator: "  ")
     }

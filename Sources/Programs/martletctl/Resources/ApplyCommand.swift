@@ -36,12 +36,14 @@ struct ApplyCommand: AsyncParsableCommand {
             throw CommandError.badArguments("--force needs --prune; --force-conflicts overwrites the changes of others")
         }
         if allowProtobuf, !pruning.prune { throw CommandError.badArguments("--allow-protobuf needs --prune") }
+
         settings.prune?.ignoresFinalizers = force
         settings.prune?.allowsProtobuf = allowProtobuf
         settings.forcesConflicts = forceConflicts
         settings.isAtomic = atomic
         settings.isDryRun = dryRun
         settings.bypassesAPIServer = bypass.bypassApiServer
+
         let input = try manifests.read()
         let ending = dryRun ? " (dry run)" : ""
         try await global.store(options) { store, _ in
@@ -83,6 +85,7 @@ struct PruningOptions: ParsableArguments {
             if forcePrune { throw .badArguments("--force-prune needs --prune") }
             return nil
         }
+
         // An unset shell variable must not delete everything.
         guard let selector, !selector.allSatisfy(\.isWhitespace) else {
             throw .badArguments("--prune needs a --selector that is not empty, such as -l app=shop")

@@ -8,7 +8,7 @@ struct BypassOptions: ParsableArguments {
 
     init() {}
 
-    /// True if the command must leave the objects to an API server.
+    /// Returns true if an API server uses the store and the user has not asked to bypass it.
     func protects(_ store: ObjectStore) async throws(ObjectStoreError) -> Bool {
         if bypassApiServer { return false }
         return try await store.hasAPIServer()

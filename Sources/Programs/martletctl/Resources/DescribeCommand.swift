@@ -23,6 +23,7 @@ struct DescribeCommand: AsyncParsableCommand {
         guard !names.isEmpty else {
             throw CommandError.badArguments("name the objects, as in: describe configmap NAME")
         }
+
         try await global.store(options) { store, client in
             let kind = try await options.resolve(word, store)
             for (index, name) in names.enumerated() {
@@ -51,7 +52,8 @@ struct DescribeCommand: AsyncParsableCommand {
             fields = fields.flatMap { SecretMask.masked(.object($0)).object }
             annotations = SecretMask.masked(annotations: annotations)
         }
-        // Only the key tells anything about an encrypted object.
+
+        // The metadata of an encrypted object cannot be read. Only its key gives its name, namespace and kind.
         func field(_ text: String) -> String { encryption == nil ? text : "<encrypted>" }
         let line = TerminalText.line
         var lines: [(String, String)] = [
@@ -72,12 +74,14 @@ struct DescribeCommand: AsyncParsableCommand {
             ("Changed at revision", "\(record.modRevision)"), ("Writes", "\(record.version)"),
         ]
         if record.lease != 0 { lines.append(("Lease", String(record.lease, radix: 16))) }
+
         let width = lines.map(\.0.count).max() ?? 0
         var text = lines.map { name, value in
             let indented = value.split(separator: "\n", omittingEmptySubsequences: false)
                 .joined(separator: "\n" + String(repeating: " ", count: width + 3))
             return name + ":" + String(repeating: " ", count: width - name.count + 2) + indented + "\n"
         }.joined()
+
         if var members = fields {
             for field in ["apiVersion", "kind", "metadata"] { members[field] = nil }
             if !members.isEmpty { text += "\n" + YAMLWriter.text(of: .object(members)) }

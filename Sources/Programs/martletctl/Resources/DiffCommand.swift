@@ -22,12 +22,13 @@ struct DiffCommand: AsyncParsableCommand {
                 throw CommandError.invalidInput(error.description)
             }
         }
+
         for warning in diff.warnings { Output.error("Warning: " + warning) }
         Output.write(text: diff.text)
         if !diff.changes.isEmpty { throw Difference() }
     }
 
-    /// The outcome for which `diff` keeps the exit code 1.
+    /// Thrown if the manifests differ from the store. It is the only outcome of `diff` with the exit code 1.
     struct Difference: Error {}
 
     /// True if the arguments ask for `diff`, even if they have an error.

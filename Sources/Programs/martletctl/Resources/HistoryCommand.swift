@@ -103,7 +103,8 @@ struct HistoryCommand: AsyncParsableCommand {
         }
     }
 
-    /// The definition of a deleted kind may be only in the backups.
+    /// Resolves the named object. If the store does not know its kind, the backups are tried, because they may still
+    /// contain the definition of a deleted kind.
     private func object(_ undeletion: Undeletion, _ store: ObjectStore, _ progress: ProgressDisplay) async throws -> (
         resource: Resource, key: String
     ) {

@@ -19,6 +19,7 @@ struct HistoryPrinter {
         source == nil && !hasBackups ? " The store has compacted its history; --backups reads older versions." : ""
     }
 
+    /// Throws if the history contains no version of the object.
     func refuseEmpty() throws {
         guard history.versions.isEmpty else { return }
 

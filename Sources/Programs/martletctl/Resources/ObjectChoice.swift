@@ -16,9 +16,11 @@ struct ObjectChoice {
     /// An object without readable labels matches only the empty selector: `!app` must not choose it.
     mutating func includes(_ object: OpaqueObject) -> Bool {
         if selector.isEmpty { return true }
+
         let labels =
             object.header?.labels ?? (try? UnstructuredCodec().decode(object.bytes, at: object.identity))?.labels
         if let labels { return selector.matches(labels) }
+
         unjudged += 1
         if unjudged <= Self.namedObjectsMax {
             let name = [object.identity.namespace, object.identity.name].compactMap { $0 }.joined(separator: "/")
@@ -27,7 +29,7 @@ struct ObjectChoice {
         return false
     }
 
-    /// Describes the objects that could not be judged since the last call; nil if there are none.
+    /// Describes the objects whose labels could not be read since the last call; nil if there are none.
     mutating func takeWarning() -> String? {
         defer { (unjudged, examples) = (0, []) }
         guard unjudged > 0 else { return nil }

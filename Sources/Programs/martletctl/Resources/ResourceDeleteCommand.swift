@@ -4,9 +4,10 @@ import RemoteStore
 
 /// Deletes objects by name, by labels, or from manifests.
 ///
-/// This deletes stored records. It does not wait for finalizers and does not delete dependent objects. Therefore
-/// objects with finalizers and objects in protobuf need an extra flag. If one object cannot be deleted, the others
-/// still are. In the store of an API server, only objects that it cannot decode need no flag.
+/// The command deletes the stored values directly. It does not wait for finalizers and does not delete dependent
+/// objects, so objects with finalizers and objects in protobuf need an extra flag. If an API server uses the store, a
+/// deletion needs `--bypass-api-server`, unless the API server cannot decode the object. If one object cannot be
+/// deleted, the command continues with the others.
 struct ResourceDeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete objects",
@@ -53,18 +54,22 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         guard selector == nil || manifests.filename.isEmpty else {
             throw CommandError.badArguments("--selector cannot be used with manifests")
         }
+
         let input = manifests.filename.isEmpty ? nil : try Manifests.read(manifests.filename)
         for warning in input?.warnings ?? [] { Output.error("Warning: " + warning) }
+
         try await global.store(options) { store, _ in
             var problems: [String] = []
             var guards = DeletionGuard()
             guards.isProtected = try await bypass.protects(store)
             guards.allowsProtobuf = allowProtobuf || bypass.bypassApiServer
             guards.ignoresFinalizers = force
+
             var misplaced = MisplacedObjects(in: store)
             let targets = try await targets(store, input?.objects ?? [], &problems)
             let progress = ProgressDisplay(global)
             defer { progress.end() }
+
             for (done, target) in targets.enumerated() {
                 progress.update("deleting", done: done, total: targets.count, unit: "objects")
                 do {
@@ -75,20 +80,23 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
                     problems.append(error.message)
                 }
             }
+
             guard problems.isEmpty else { throw CommandError.failure(problems.joined(separator: "\n")) }
         }
     }
 
-    /// Deletes the object at its proper key, or else the misplaced one of that name. Returns its name for the output.
+    /// Deletes the object at its proper key. If there is none, deletes the only object of that kind and name that is
+    /// stored under a wrong key. Returns the object's name for the output.
     private func delete(
         _ target: Target, in store: ObjectStore, _ guards: DeletionGuard, _ misplaced: inout MisplacedObjects
     ) async throws -> String {
         do { return try await delete(target, in: store, guards) } catch let error as ObjectStoreError {
-            // A selector has chosen exact keys.
+            // The targets of a selector come from a listing, so their keys are exact and need no search.
             guard error.code == .notFound, selector == nil,
                 let location = try await misplaced.only(
                     target.kind, name: target.name, namespace: target.namespace ?? options.namespace)
             else { throw error }
+
             var target = target
             (target.resource, target.namespace) = (location.resource, location.namespace)
             return try await delete(target, in: store, guards)
@@ -102,6 +110,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
             guard let objection = guards.objection(to: object.bytes, in: target.resource, names: .flags) else { return }
             throw CommandError.failure(TerminalText.line(target.name) + objection)
         }
+
         let kind = gone.header?.kind ?? target.resource.builtInKind ?? target.resource.name
         return TerminalText.line(target.resource.title(kind: kind, name: target.name))
     }
@@ -111,6 +120,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         [.notFound, .conflict, .invalid, .undecodable].contains(error.code)
     }
 
+    /// Returns the objects to delete: those of the manifests, those that match the selector, or the named ones.
     private func targets(_ store: ObjectStore, _ objects: [Unstructured], _ problems: inout [String]) async throws
         -> [Target]
     {
@@ -125,14 +135,17 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
                     kind: kind, resource: kind.resource, namespace: namespace, name: object.name,
                     preconditions: Preconditions(uid: object.uid))
             }
+
             // As for `apply`, the input may have an object twice.
             return targets.filter {
                 seen.insert(Array("\($0.resource.path)/\($0.namespace ?? "")/\($0.name)".utf8)).inserted
             }
         }
+
         let (word, names) = try ObjectWords.parse(words, resource: options.resource)
         let kind = try await options.resolve(word, store)
         let namespace = kind.resource.isNamespaced ? options.namespace ?? "default" : nil
+
         if let selector {
             guard names.isEmpty else { throw CommandError.badArguments("--selector cannot be used with names") }
             var choice = try ObjectChoice(selector)
@@ -144,6 +157,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
                     name: item.object.identity.name, preconditions: Preconditions(uid: item.object.header?.uid))
             }
         }
+
         guard !names.isEmpty else { throw CommandError.badArguments("name the objects, or choose them by --selector") }
         return names.map { Target(kind: kind, resource: kind.resource, namespace: namespace, name: $0) }
     }

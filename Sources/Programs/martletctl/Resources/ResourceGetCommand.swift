@@ -61,6 +61,7 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 ("--all-namespaces", allNamespaces), ("--selector", self.selector != nil), ("--watch", watch),
             ] where isGiven { throw CommandError.badArguments("\(flag) cannot be used with names") }
         }
+
         var choice = try ObjectChoice(selector)
         try await global.store(options) { store, _ in
             let kind = try await options.resolve(word, store)
@@ -68,18 +69,21 @@ struct ResourceGetCommand: AsyncParsableCommand {
             let objects = store.objects(resource, codec: OpaqueCodec())
             let namespace = allNamespaces || !resource.isNamespaced ? nil : options.namespace ?? "default"
             var printer = ObjectPrinter(resource: resource, output: output, hasNamespace: allNamespaces)
+
             if !names.isEmpty {
                 let found = try await store.listing(of: kind, names: names, namespace: options.namespace)
                 Self.warnOfMisplaced(found, kind)
                 try printer.print(found.map(\.object), isList: names.count > 1)
                 return
             }
+
             if watch { return try await follow(objects, namespace, &choice, &printer) }
             let found = try await store.listing(of: kind, namespace: namespace, pageSize: chunkSize) {
                 choice.includes($0)
             }
             Self.warnOfMisplaced(found, kind)
             if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
+
             if found.isEmpty, output == .table || output == .wide {
                 Output.error("No resources found\(namespace.map { " in \($0) namespace" } ?? "").")
                 return
@@ -108,11 +112,14 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 for try await event in objects.watch(namespace: namespace, from: version) {
                     guard let object = event.object else { continue }
                     let location = ObjectIdentity(namespace: object.identity.namespace, name: object.identity.name)
+
                     var isChosen = choice.includes(object)
                     if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
                     if case .deleted = event { isChosen = false }
                     var wasChosen = isChosen ? !chosen.insert(location).inserted : chosen.remove(location) != nil
+                    // Without a selector, `chosen` lacks the objects from before `--rev`, so the event's type decides.
                     if selector == nil { wasChosen = if case .added = event { false } else { true } }
+
                     switch (wasChosen, isChosen) {
                     case (false, true): try printer.print(object, event: "ADDED")
                     case (true, true): try printer.print(object, event: "MODIFIED")
@@ -131,12 +138,13 @@ struct ResourceGetCommand: AsyncParsableCommand {
         }
     }
 
-    /// The objects that the selector chose at a version; none without a version or a selector.
+    /// Returns the objects that matched the selector at `version`; none without a version or without a selector.
     private func matching(
         at version: ResourceVersion?, _ objects: ObjectCollection<OpaqueCodec>, _ namespace: String?,
         _ choice: inout ObjectChoice
     ) async throws -> Set<ObjectIdentity> {
         guard let version, version > 0, selector != nil else { return [] }
+
         var chosen: Set<ObjectIdentity> = []
         var token: String?
         repeat {
@@ -208,6 +216,7 @@ struct ObjectPrinter {
             let row = ObjectRow(object, of: resource)
                 .cells(isWide: isWide, hasNamespace: hasNamespace, now: ObjectRow.nowSeconds())
             let cells = [event] + row.map(TerminalText.line)
+
             if widths.isEmpty { widths = headings.map { $0 == "NAME" ? 24 : $0.count + 2 } }
             ObjectTable.widen(&widths, for: cells)
             if !hasHeadings { Output.write(text: ObjectTable.line(headings, widths)) }

@@ -5,8 +5,8 @@ import MartletEtcdAPI
 import MartletPrimitives
 import MartletTransport
 
-/// Makes a `UsageTable` through etcd's API. It reads all keys without values, and estimates sizes from some values of
-/// each resource unless `--exact` is given. Writes are counted by a watch.
+/// Builds a `UsageTable` through etcd's API, for a server without a console. It reads all keys without their values,
+/// and estimates sizes from a sample of each resource unless `--exact` is given. Writes are counted by a watch.
 struct UsageCount {
     struct Row {
         var keys = 0
@@ -20,7 +20,7 @@ struct UsageCount {
         /// The number of puts and deletes during the measuring interval.
         var writes = 0
 
-        /// Size of keys and values, bytes. The values' size is an estimate from those that were read.
+        /// The size of the keys and values in bytes. The values' size is extrapolated from the values that were read.
         var bytes: Int { keyBytes + (sampled > 0 ? sampledBytes * keys / sampled : 0) }
         var isEstimate: Bool { sampled < keys }
 
@@ -50,6 +50,7 @@ struct UsageCount {
         try await count.readKeys(client, root, withValues: isExact)
         if !isExact { try await count.readSamples(client) }
         if seconds > 0 { try await count.countWrites(client, root, for: .seconds(seconds)) }
+
         var table = UsageTable()
         (table.report.revision, table.report.recentSeconds) = (Int(count.revision), seconds)
         (table.report.historyAfter, table.report.isHistoryComplete) = (Int(count.revision), false)
@@ -70,17 +71,20 @@ struct UsageCount {
 
     private mutating func readKeys(_ client: EtcdClient, _ root: String, withValues: Bool) async throws {
         var request = Etcdserverpb_RangeRequest()
-        // The range from the first key to the last.
+        // This range covers all keys.
         request.key = Data([0])
         request.rangeEnd = Data([0])
         request.limit = Self.pageLimit
         request.keysOnly = !withValues
+
         while true {
             let page = try await client.range(request)
+            // All pages are read at the revision of the first.
             if request.revision == 0 {
                 revision = page.header.revision
                 request.revision = revision
             }
+
             for record in page.kvs {
                 rows[Self.prefix(of: record.key, root: root), default: Row()].count(record, hasValue: withValues)
             }
@@ -95,11 +99,13 @@ struct UsageCount {
         for (prefix, row) in rows.sorted(by: { $0.key < $1.key }) {
             guard let first = row.samples.first, let last = row.samples.last else { continue }
             let wanted = Set(row.samples)
+
             var request = Etcdserverpb_RangeRequest()
             request.key = first
             request.rangeEnd = last + [0]
             request.limit = Int64(Self.samplesMax)
             request.revision = revision
+
             let values = try await client.range(request).kvs.filter { wanted.contains($0.key) }
             rows[prefix]?.sampled = values.count
             rows[prefix]?.sampledBytes = values.reduce(0) { $0 + $1.value.count }
@@ -111,11 +117,13 @@ struct UsageCount {
         request.key = Data([0])
         request.rangeEnd = Data([0])
         let stream = try await client.watch(request)
+
         let end = Task {
             try? await Task.pause(for: span)
             stream.cancel()
         }
         defer { end.cancel() }
+
         do {
             for try await response in stream {
                 for event in response.events {

@@ -7,7 +7,8 @@ import MartletToolSupport
 import MartletTransport
 import RemoteStore
 
-/// Keys, bytes and writes by resource. A member with a console counts them itself.
+/// The table of keys, bytes and writes by resource. A member with a console counts them itself, and `UsageCount` counts
+/// them for other servers.
 struct UsageTable {
     var report = UsageReport()
     /// The prefixes whose bytes are estimates.
@@ -15,7 +16,7 @@ struct UsageTable {
     /// False for a table from etcd's API, which reports neither history nor watchers.
     var isFromConsole = false
 
-    /// Prints a table for each interval; 0 iterations means no end.
+    /// Prints a table after each interval. With 0 iterations, it continues until the process is interrupted.
     static func follow(
         _ global: GlobalOptions, _ options: ResourceOptions, _ usage: UsageOptions, iterations: Int
     ) async throws {
@@ -24,6 +25,7 @@ struct UsageTable {
         if options.namespace != nil || options.resource != nil {
             Output.error("Warning: --namespace and --resource have no effect here: the table covers the whole store")
         }
+
         try await global.store(options) { store, client in
             var round = 0
             while iterations == 0 || round < iterations {
@@ -66,6 +68,7 @@ struct UsageTable {
         let rate = report.recentSeconds > 0 ? "WRITES/S" : "WRITES/S (not counted)"
         var table = ObjectTable(
             ["PREFIX", "KEYS", "BYTES"] + (isFromConsole ? ["HISTORY", "WATCHERS"] : []) + ["WRITES", rate])
+
         func weight(_ row: UsageRow) -> Int {
             switch order {
             case .name: 0
@@ -74,8 +77,10 @@ struct UsageTable {
             case .writes: row.recentWrites
             }
         }
+
         var total = UsageRow()
         total.prefix = "TOTAL at revision \(report.revision)"
+        // The rows are sorted by descending weight, and then by prefix.
         for row in report.rows.sorted(by: { (weight($1), $0.prefix) < (weight($0), $1.prefix) }) {
             table.append(cells(row, isEstimate: estimated.contains(row.prefix)))
             for field in [\UsageRow.keys, \.bytes, \.historyBytes, \.watchers, \.writes, \.recentWrites] {

@@ -47,13 +47,15 @@ struct ElectionOption: ParsableArguments {
     var electionTimers: String?
 }
 
-/// A bucket's URL as it is, and a directory as an absolute path without a slash at its end.
+/// Normalises a backup location. A URL is returned unchanged, and a directory as an absolute path without a trailing
+/// slash. A network share of the form HOST:/PATH is refused.
 private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
     if text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") { return text }
     guard !text.drop(while: { $0 != "/" && $0 != ":" }).hasPrefix(":/") else {
         throw .badArguments("\(text) is a share: mount it, and name a directory below its mount point")
     }
+
     let path = text.hasPrefix("/") ? text : FileManager.default.currentDirectoryPath + "/" + text
     var parts: [Substring] = []
     for part in path.split(separator: "/") where part != "." {
@@ -245,6 +247,7 @@ struct RestoreCommand: AsyncParsableCommand {
             throw CommandError.badArguments("--to-revision and --to-time are mutually exclusive")
         }
         guard toRevision ?? 1 > 0 else { throw CommandError.badArguments("--to-revision must be positive") }
+
         try await consent.run { command in
             var request = RestoreRequest()
             request.location = try location.map { try backupLocation($0) }

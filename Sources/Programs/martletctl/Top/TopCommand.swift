@@ -39,9 +39,11 @@ struct TopCommand: AsyncParsableCommand {
             usage.sort = .bytes
             return try await UsageTable.follow(global, resources, usage, iterations: once ? 1 : 0)
         }
+
         guard interval.nanoseconds >= 10_000_000 else {
             throw CommandError.badArguments("--interval must be at least 10ms")
         }
+
         let sampler = try ClusterSampler(global)
         do {
             try await once ? printOnce(sampler) : refresh(sampler)
@@ -63,11 +65,13 @@ struct TopCommand: AsyncParsableCommand {
         let isTerminal = isatty(1) == 1
         var window: [ClusterSample] = []
         if isTerminal { Output.write(Array("\u{1b}[2J".utf8)) }
+
         while true {
             let start = ContinuousClock.now
             let sample = try await sampler.sample()
             let lines = TopView(sample, before: window.last, base: window.first).lines()
             Output.write(Array((isTerminal ? Self.redrawn(lines) : lines.joined(separator: "\n") + "\n\n").utf8))
+
             window.append(sample)
             if window.count > Self.windowSamplesMax { window.removeFirst() }
             try await Task.pause(for: start + .nanoseconds(interval.nanoseconds) - .now)

@@ -35,6 +35,7 @@ package struct TopView: Sendable {
                 table[row][column] = isText ? table[row][column] + gap : gap + table[row][column]
             }
         }
+
         let rows = table.map { row in
             var line = row.joined(separator: "  ")
             while line.hasSuffix(" ") { line.removeLast() }
@@ -48,6 +49,7 @@ package struct TopView: Sendable {
         let voters = now.members.filter { !$0.member.isLearner }
         let votersUp = voters.count { $0.status != nil }
         let cluster = responding.first.map { ($0.status?.header.clusterID ?? 0).hex() } ?? "unknown"
+
         var parts = [
             "cluster \(cluster)", Self.count(now.members.count, "member") + ", \(responding.count) responding",
         ]
@@ -79,6 +81,7 @@ package struct TopView: Sendable {
             let empty = [String](repeating: "-", count: Self.headings.count - 4)
             return head + [role] + empty + [sample.error]
         }
+
         return head + [
             role(sample, status), "\(report.term)", "\(report.commitIndex)", "\(report.appliedIndex)",
             lag(report), GoText.humanBytes(UInt64(report.store.fileBytes)),
@@ -104,6 +107,7 @@ package struct TopView: Sendable {
         guard let old = before?[sample.member.id], let oldRevision = old.report?.store.revision, sample.time > old.time,
             report.store.revision >= oldRevision
         else { return "-" }
+
         let seconds = Double(sample.time - old.time) / 1e9
         let rate = Double(report.store.revision - oldRevision) / seconds
         return rate > 0 && rate < 10 ? fixedPoint(rate, 1) : "\(Int(rate.rounded()))"

@@ -34,16 +34,19 @@ struct DeletedCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
+        // A bare duration, such as "2h", counts back from now.
         let text = since.map { GoDuration($0) == nil ? $0 : $0 + " ago" }
         let named = try text.map { try LocationOptions.time($0, flag: "--since") }
         try origin.check()
         let isJSON = try global.wantsJSON()
         let objects = try ResourceOptions.parse(["--storage-prefix=" + storagePrefix])
+
         try await global.undeletion(objects, from: { try origin.open($0, relativeTime: text) }) {
             undeletion, _, progress in
             if origin.from == nil, !backups.isEmpty {
                 return try await listBoth(undeletion, since: named, relativeTime: text, isJSON: isJSON, progress)
             }
+
             let start = Self.start(of: undeletion.source, named: named)
             if named != nil, start == nil {
                 Output.error("Warning: \(undeletion.source.title) has no times, so --since leaves nothing out")
@@ -56,12 +59,14 @@ struct DeletedCommand: AsyncParsableCommand {
         }
     }
 
+    /// Returns the time from which deletions are listed: the one that the user has named, or else one day before the
+    /// end of the backups or before now, whichever is earlier. Returns nil for a source without times.
     private static func start(of source: UndeleteSource, named: Int?) -> Int? {
         source.times.map { named ?? min($0.newest, UTCTime.now) - 86_400 }
     }
 
-    /// Lists the store's history, and then what only the backups have. The first part does not wait for the backups,
-    /// whose location may hang.
+    /// Lists the deletions in the store's history, and then those that only the backups contain. As text, the first
+    /// part is printed before the backups are opened, because their location may hang.
     private func listBoth(
         _ undeletion: Undeletion, since named: Int?, relativeTime: String?, isJSON: Bool, _ progress: ProgressDisplay
     ) async throws {
@@ -69,6 +74,7 @@ struct DeletedCommand: AsyncParsableCommand {
         let recent = all.filter(\.canBeUndone)
         let flags = undeletion.source.flags
         if !isJSON { progress.print(Self.lines(recent, flags: flags).map { $0 + "\n" }.joined()) }
+
         var older = (source: undeletion.source, deletions: all.filter { !$0.canBeUndone })
         do {
             var options = origin
@@ -85,6 +91,7 @@ struct DeletedCommand: AsyncParsableCommand {
             }
             Output.error("Warning: earlier deletions are not listed, because \(problem)")
         }
+
         let start = Self.start(of: older.source, named: named)
         if isJSON {
             progress.print(Self.json(recent, undeletion.source, older: older))
@@ -94,6 +101,7 @@ struct DeletedCommand: AsyncParsableCommand {
         if named == nil, !(recent + older.deletions).isEmpty { Self.tellOfEarlier(in: older.source, than: start) }
     }
 
+    /// Tells the user if the source reaches further back than the list.
     private static func tellOfEarlier(in source: UndeleteSource, than start: Int?) {
         guard let start, source.times?.oldest ?? start < start else { return }
         Output.error("These are the deletions since \(UTCTime.text(start)). --since goes further back.")
@@ -109,6 +117,7 @@ struct DeletedCommand: AsyncParsableCommand {
                 remedy: deletion.command(flags: flags) ?? "(began before the oldest revision that was read)"
             )
         }
+
         func padded(_ text: String, _ width: Int) -> String { text + String(repeating: " ", count: width - text.count) }
         let momentWidth = rows.map(\.moment.count).max() ?? 0
         let summaryWidth = rows.map(\.summary.count).max() ?? 0
@@ -135,6 +144,7 @@ struct DeletedCommand: AsyncParsableCommand {
         if case .history = source.origin {
             advice = " It reaches back to the last compaction; --from reads backups or a snapshot."
         }
+
         guard !deletions.isEmpty else {
             return "No object was deleted\(span) in \(source.title), except routinely by controllers.\(advice)\n"
         }

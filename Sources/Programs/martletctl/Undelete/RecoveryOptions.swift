@@ -51,11 +51,13 @@ extension ResourceOptions {
         return (resource, try store.key(resource, namespace: namespace, name: names[0]))
     }
 
-    /// A custom kind may have lost its definition too, so the source is asked before the kind counts as unknown.
+    /// Resolves a kind's name. The definition of a custom kind may have been deleted too, so the source of old versions
+    /// is searched before the kind counts as unknown.
     private func resolve(_ word: String, _ store: ObjectStore, _ undeletion: Undeletion) async throws -> Resource {
         var resolver = KindResolver(resource: try KindResolver.resource(flag: resource))
         if resolver.knownKind(named: word) == nil { try await resolver.learn(from: store) }
         if let known = resolver.knownKind(named: word) { return known.resource }
+
         let found = try await undeletion.resource(guess: KindResolver.resource(spelled: word)) { definition in
             guard let fields = (try? JSONValue(parsing: definition))?.object else { return nil }
             resolver.learn(from: [Unstructured(fields: fields)])
@@ -85,6 +87,7 @@ extension GlobalOptions {
             defer { display.end() }
             let progress = UndeleteProgress(
                 step: { display.update($0, done: $1, total: $2, unit: $3) }, warn: { Output.error("Warning: \($0)") })
+
             var source = try open(display)
             source.addFlag(forRoot: store.root)
             let undeletion = Undeletion(
@@ -92,6 +95,7 @@ extension GlobalOptions {
                 to: UndeleteTarget(
                     client: client, registry: Registry(root: store.root), limits: limits, progress: progress),
                 hasAPIServer: try await store.hasAPIServer(), fault: { Decodability.fault(of: $0, in: $1) })
+
             do { try await body(undeletion, store, display) } catch let error as UndeleteError {
                 throw CommandError.failure(error.message)
             }

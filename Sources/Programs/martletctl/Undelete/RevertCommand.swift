@@ -33,13 +33,14 @@ struct RevertCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        // "The version before" would be another one at each run.
+        // There is no default, because "the previous version" would change with every run of the command.
         guard moment.toRevision != nil || moment.toTime != nil else {
             throw CommandError.badArguments("specify the version with --to-revision or --to-time")
         }
         if secrets.showSecrets, !diff { throw CommandError.badArguments("--show-secrets needs --diff") }
         try moment.check(origin)
         let isJSON = try global.wantsJSON()
+
         try await recovery.run(global, objects, origin, moment) { undeletion, store, progress in
             let object = try await objects.object(named: words, in: store, undeletion)
             let key = Bytes(RawText.bytes(object.key))

@@ -18,13 +18,15 @@ struct OriginOptions: ParsableArguments {
 
     @OptionGroup var location: LocationOptions
 
+    /// True if `--from` names a backup location, and not a snapshot file.
     private var isLocation: Bool {
         from.map { location.settings($0).isURL || (try? SystemFileSystem().isDirectory($0)) == true } ?? false
     }
 
-    /// The flags that were given, for a command that a shell reads. Each has a space before it.
+    /// The given flags, quoted for a shell, to be repeated in suggested commands. Each has a space before it.
     private var words: String {
         guard let from else { return "" }
+
         var options: [(name: String, value: String?)] = [("from", from)]
         for file in location.keys.identity { options.append(("identity", file)) }
         options += [
@@ -32,6 +34,7 @@ struct OriginOptions: ParsableArguments {
             ("backup-s3-region", location.region), ("backup-s3-ca-file", location.caFile),
             ("backup-s3-credentials-file", location.credentialsFile),
         ]
+
         let given = options.compactMap { option in option.value.map { " --\(option.name) \(shellWord($0))" } }
         return given.joined() + (location.usesVirtualHost ? " --backup-s3-virtual-host" : "")
             + (skipHashCheck ? " --skip-hash-check" : "")
@@ -49,7 +52,10 @@ struct OriginOptions: ParsableArguments {
         }
     }
 
-    /// - Parameter relativeTime: A time that the user has given. If it counts from now, the clock must be right.
+    /// Opens the source: the store's own history, a snapshot, or a backup location.
+    ///
+    /// - Parameter relativeTime: A time that the user has given. If it is relative, as "2h ago" is, this machine's
+    ///   clock must not be behind the backups.
     func open(_ progress: ProgressDisplay, relativeTime: String?) throws(CommandError) -> UndeleteSource {
         guard let from else { return UndeleteSource(.history, flags: words) }
         guard isLocation else {
@@ -57,6 +63,7 @@ struct OriginOptions: ParsableArguments {
             return UndeleteSource(
                 .snapshot(path: from, identities: identities, checksHash: !skipHashCheck), flags: words)
         }
+
         let archive = try location.open(from)
         archive.progress = progress.transfer
         if location.keys.identity.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }),
@@ -64,6 +71,7 @@ struct OriginOptions: ParsableArguments {
         {
             throw .failure("the backups are encrypted: name the private key with --identity")
         }
+
         try LocationOptions.checkClock(for: relativeTime, against: archive)
         return UndeleteSource(.backups(archive, address: from), flags: words)
     }

@@ -52,8 +52,10 @@ struct UndeleteCommand: AsyncParsableCommand {
     func run() async throws {
         try check()
         let isJSON = try global.wantsJSON()
+
         var limits = TransactionLimits(operationsMax: maxTxnOps)
         if global.maxRequestBytes > 0 { limits.bytesMax = global.maxRequestBytes }
+
         try await recovery.run(global, objects, origin, moment, limits: limits) { undeletion, store, progress in
             var report = try await plan(undeletion, in: store)
             if !isJSON { progress.print(report.planText) }
@@ -69,6 +71,7 @@ struct UndeleteCommand: AsyncParsableCommand {
             throw .badArguments(
                 "name one of these: --deletion NUMBER, --namespace NAME, KIND NAME, --prefix PREFIX, --exact KEY")
         }
+
         // An unset variable in a script must not stand for the whole store.
         guard prefix != "", exact != "" else { throw .badArguments("the key or prefix is empty") }
         guard deletion ?? 1 > 0 else { throw .badArguments("--deletion must be positive") }
@@ -81,11 +84,13 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     private func plan(_ undeletion: Undeletion, in store: ObjectStore) async throws -> UndeleteReport {
         if let deletion { return try await undeletion.plan(deletion: deletion) }
+
         let registry = undeletion.registry
         if let text = prefix ?? exact {
             return try await undeletion.plan(
                 UndeleteScope(Bytes(RawText.bytes(text)), isPrefix: prefix != nil, in: registry))
         }
+
         let words = words.isEmpty ? ["namespace", objects.namespace ?? ""] : words
         let key = try await objects.key(named: words, in: store, undeletion)
         return try await undeletion.plan(UndeleteScope(key, in: registry))

@@ -4,7 +4,7 @@ import MartletToolSupport
 import MartletUndelete
 import RemoteStore
 
-/// A plan and its result as text, which names a few objects of each resource, and as JSON, which has all keys.
+/// Formats a plan and its result. The text names a few objects of each resource, and the JSON contains all keys.
 extension UndeleteReport {
     var planText: String {
         var lines = [origin, "Source: \(source.description)."]
@@ -14,6 +14,7 @@ extension UndeleteReport {
             lines +=
                 ["", "Comes back: \(counted(written.count, "key")), in \(transactions)"] + rows(written)
         }
+
         if case let existing = existing, !existing.isEmpty {
             lines += ["", "Exists, and stays as it is: \(counted(existing.count, "key"))"] + rows(existing)
         }
@@ -23,10 +24,12 @@ extension UndeleteReport {
             ]
             lines += rows(replaced)
         }
+
         if !leftOut.isEmpty { lines += ["", "Left out:"] }
         for (reason, keys) in leftOut {
             lines += ["  " + reason] + rows(keys).map { "  " + $0 }
         }
+
         if let rest {
             lines +=
                 ["", "Deleted with it, and not in this plan: \(counted(rest.keys.count, "key"))"] + rows(rest.keys)
@@ -36,6 +39,7 @@ extension UndeleteReport {
             lines += ["", "Deleted at about the same time, and not in this plan:"]
             lines += DeletedCommand.lines(neighbours, flags: source.flags).map { "  " + $0 }
         }
+
         if case let notes = notes, !notes.isEmpty { lines += ["", "Note:"] + notes.map { "  " + $0 } }
         return lines.map { TerminalText.line($0) + "\n" }.joined()
     }
@@ -46,6 +50,7 @@ extension UndeleteReport {
             return !hasWork
                 ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to run this plan.\n"
         }
+
         var lines = ["", "Wrote \(counted(writes.written.count, "key"))."]
         if !writes.dropped.isEmpty {
             lines += ["Not written, because another client wrote first: \(counted(writes.dropped.count, "key"))"]
@@ -58,6 +63,7 @@ extension UndeleteReport {
             lines += ["Removed by their controllers, as is usual: \(counted(writes.tidied.count, "key"))"]
             lines += rows(writes.tidied)
         }
+
         if writes.removed.isEmpty {
             lines.append("Read them again: none has been removed.")
         } else if !writes.lost.isEmpty {
@@ -71,6 +77,7 @@ extension UndeleteReport {
         func list(_ name: String, _ keys: [Bytes], in json: inout JSONText) {
             json.field(name, array: { json in for key in keys { json.value(key.description) } })
         }
+
         json.object { json in
             json.field("source", source.title)
             json.field("sourceRevision", source.revision)
@@ -113,6 +120,7 @@ extension UndeleteReport {
             let name = location.map { $0.namespace == scope.namespace ? $0.name : $0.fullName }
             groups[location?.resource.fullName ?? "keys", default: []].append(name ?? key.description)
         }
+
         let width = groups.map { $0.key.count + String($0.value.count).count }.max() ?? 0
         return groups.sorted { $0.key < $1.key }.map { resource, names in
             let gap = String(repeating: " ", count: 2 + width - resource.count - String(names.count).count)

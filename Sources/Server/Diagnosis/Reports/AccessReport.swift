@@ -1,20 +1,20 @@
-/// How clients and other members get to one member: its certificates and its addresses.
+/// The certificates and addresses with which clients and peers connect to one member.
 package struct AccessReport: Report {
     /// True if the cluster has a CA of its own.
     package var hasOwnAuthority = false
     /// Why the member cannot renew its certificates; empty if it can.
     package var renewalFault = ""
-    /// The recent clients whose certificates end soon.
+    /// The recent clients whose certificates expire soon.
     package var endingClients: [ClientCertificateReport] = []
     /// The value of `--initial-advertise-peer-urls`, sorted; empty if the flag is not given.
     package var givenPeerURLs: [String] = []
     /// The URLs that the member has last dialled, for the peers to which it is connected.
     package var dialledURLs: [String] = []
-    /// The IDs of the members that cannot dial this one, and use connections that it lends them.
+    /// The IDs of the members that cannot dial this member, and instead use connections that it opens for them.
     package var borrowers: [String] = []
     /// The advertised URLs whose IP address the member's host does not have. That is normal behind a forwarded port.
     package var foreignURLs: [String] = []
-    /// The TCP URLs at which the member asks for no certificate or password; nil if its release does not tell.
+    /// The TCP URLs at which the member requires no certificate or password; nil if its release does not report them.
     package var openURLs: [String]?
 
     package init() {}
@@ -31,12 +31,13 @@ package struct AccessReport: Report {
     }
 }
 
-/// The certificate that a client has shown in its latest handshake.
+/// The certificate that a client presented in its latest handshake.
 package struct ClientCertificateReport: Report, Equatable {
     /// The common name.
     package var name = ""
-    /// Empty for a unix socket.
+    /// The client's address; empty for a unix socket.
     package var address = ""
+    /// The expiry time, in seconds since 1970.
     package var endTime = 0
 
     package init() {}

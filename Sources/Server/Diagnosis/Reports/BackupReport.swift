@@ -1,17 +1,19 @@
-/// What a member has noticed about its backups, besides their times.
+/// The problems that a member has found with its backups. The times of the backups are in `MemberReport`.
 package struct BackupReport: Report {
-    /// Describes the backups of other histories at the member's place; empty if there are none.
+    /// Describes the backups of other cluster histories in the member's backup location; empty if there are none.
     package var otherHistories = ""
     package var otherHistoryIDs: [String] = []
     /// True if one of those histories has stopped writing, and the member began empty or has a lower revision.
     package var mayHaveLostData = false
-    /// True if the place has no room, although nothing is left that the settings let go.
+    /// True if the backup location is full, and the retention settings allow no further backup to be removed.
     package var isLocationFull = false
-    /// The members with a recipient, because of which this one writes nothing; empty if it writes.
+    /// Names the members that encrypt their backups while this member has no `--backup-recipient`. It then writes no
+    /// backups, because they would be in clear text. The text is empty if no backup is withheld.
     package var withheldFor = ""
-    /// Likewise the members that may have one, because the member's list of them cannot be read.
+    /// Names the members that may encrypt their backups, if the file that lists such members cannot be read.
     package var unknownRecipients = ""
-    /// Describes the backups of the member's history that have changes which it lacks; empty if there are none.
+    /// Describes the backups of the member's own history that contain changes which the member lacks; empty if there
+    /// are none.
     package var otherBranch = ""
 
     package init() {}

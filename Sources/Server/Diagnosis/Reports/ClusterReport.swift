@@ -1,9 +1,9 @@
 /// All members of a cluster, as one observer sees them.
 package struct ClusterReport: Report {
     package var id = ""
-    /// Names the history, because a restored cluster may have the ID of the old one; empty if it is unknown.
+    /// Identifies the cluster's history, because a restored cluster may have the ID of the old one; empty if unknown.
     package var bootstrap = ""
-    /// The ID of the member that asked the others; empty if a tool asked them.
+    /// The ID of the member that collected the reports; empty if a tool collected them.
     package var observer = ""
     package var members: [ObservedMember] = []
 
@@ -12,6 +12,7 @@ package struct ClusterReport: Report {
     /// The most up-to-date report. Members that know a leader rank first, then the highest term and commit index win.
     var newest: MemberReport? {
         var best: MemberReport?
+
         func rank(_ of: MemberReport) -> (Int, Int, Int) { (of.leader.isEmpty ? 0 : 1, of.term, of.commitIndex) }
         for member in members {
             if let report = member.report, best.map({ rank($0) < rank(report) }) ?? true { best = report }
@@ -27,17 +28,17 @@ package struct ClusterReport: Report {
     }
 }
 
-/// A member and its answer to the observer.
+/// A member and its response to the observer.
 package struct ObservedMember: Report {
     package var id = ""
     /// Empty until the member has started for the first time.
     package var name = ""
     package var isLearner = false
-    /// True for the third vote of two servers.
+    /// True for a member that runs without k3s, and gives a cluster of two servers its third vote.
     package var isStoreOnly: Bool = false
-    /// True if that member runs in a container.
+    /// True for a store-only member that runs in a container.
     package var isContainer: Bool = false
-    /// The URLs that the cluster records.
+    /// The peer URLs in the cluster's member list.
     package var peerURLs: [String] = []
     package var clientURLs: [String] = []
     package var responds = false
@@ -58,6 +59,7 @@ package struct ObservedMember: Report {
         self.clientURLs = clientURLs
     }
 
+    /// The text by which findings refer to the member.
     package var title: String { name.isEmpty ? id : name }
 
     /// Estimates the offset of the member's clock. `asked` and `responded` are the observer's times of request and

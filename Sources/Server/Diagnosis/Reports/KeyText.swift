@@ -21,6 +21,7 @@ package enum KeyText {
     package static func decode(_ text: String) -> Bytes? {
         var (key, rest) = ([UInt8](), text.utf8[...])
         func digit() -> Int? { rest.popFirst().flatMap { Character(Unicode.Scalar($0)).hexDigitValue } }
+
         while let byte = rest.popFirst() {
             guard byte == percent else {
                 key.append(byte)

@@ -22,6 +22,7 @@ package struct LatencyHistogram: Sendable, Equatable {
             guard let bound = label == "+Inf" ? Double.infinity : Double(label) else { return nil }
             buckets.append((bound, value))
         }
+
         buckets.sort { $0.bound < $1.bound }
         if buckets.last?.bound != .infinity { return nil }
     }
@@ -29,6 +30,7 @@ package struct LatencyHistogram: Sendable, Equatable {
     /// The values since `earlier` was read; all values if the member has restarted since.
     package func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
         guard earlier.buckets.count == buckets.count, earlier.total <= total else { return self }
+
         var difference = self
         for position in buckets.indices { difference.buckets[position].count -= earlier.buckets[position].count }
         return difference
@@ -41,6 +43,7 @@ package struct LatencyHistogram: Sendable, Equatable {
     package func quantile(_ share: Double) -> Double? {
         let rank = share * total
         guard total > 0, let position = buckets.firstIndex(where: { $0.count >= rank }) else { return nil }
+
         let (low, below) = position == 0 ? (0, 0) : buckets[position - 1]
         let (high, count) = buckets[position]
         // The infinite bucket has no upper bound to interpolate to.

@@ -25,12 +25,12 @@ package struct MemberReport: Report {
     package var slowWatchers = 0
     /// The sum of the revisions that slow watchers have not been sent.
     package var pendingRevisions = 0
-    /// 0 without scheduled backups.
+    /// The interval of scheduled backups; 0 if they are off.
     package var backupIntervalSeconds = 0
     /// The time of the last successful backup; 0 before the first.
     package var backupTime = 0.0
     package var backupFailures = 0
-    /// 0 unless this member sends the changes of continuous backups.
+    /// The interval of continuous backups; 0 unless this member is the one that uploads the changes.
     package var backupChangesIntervalSeconds = 0.0
     /// The age of the oldest change that the continuous backup lacks.
     package var backupLagSeconds = 0
@@ -43,7 +43,7 @@ package struct MemberReport: Report {
     package var flags: [FlagReport] = []
     /// The clients that wrote the most bytes to this member in the last five minutes. Only administrators see them.
     package var writers: [WriterReport] = []
-    /// Names the clients whose unread answers keep compacted history in the store.
+    /// Names the clients whose unread responses keep compacted history in the store.
     package var lateReaders: [String] = []
     /// The peers to which this member has no connection.
     package var peerFailures: [PeerFailure] = []

@@ -8,7 +8,7 @@ package struct PeerFailure: Report {
 
     package init(member: String, reason: String) {
         self.member = member
-        // A peer chooses parts of the text.
+        // The length is limited, because parts of the text come from the peer.
         self.reason = String(reason.unicodeScalars.prefix(400))
     }
 

@@ -1,10 +1,10 @@
-/// A peer that repairs its store. It makes no report of its own meanwhile.
+/// A peer that is repairing its store. Other members report it, because it has no report of its own meanwhile.
 package struct PeerRepair: Report {
     /// The peer's ID.
     package var member = ""
     package var receivedBytes = 0
 
-    /// The beginning of what the console of the repairing member itself answers.
+    /// The beginning of the text with which the console of the repairing member responds.
     package static let answer = "This member repairs its store"
 
     package init() {}

@@ -9,6 +9,7 @@ package protocol ReportValue: Sendable {
 
 /// A JSON object. One list of fields serves for writing and for reading. `Codable` would need Foundation.
 package protocol Report: ReportValue {
+    /// Calls `field` with the JSON name of each property. The names are a released format, and must not change.
     mutating func list(_ field: inout ReportFields)
 }
 
@@ -18,6 +19,7 @@ package struct ReportFields {
     fileprivate var scanner = JSONScanner([])
     /// The field to read; nil while writing.
     fileprivate var wanted: String?
+    /// The result of reading the wanted field; nil if the report has no field of that name.
     fileprivate var outcome: Result<Void, JSONError>?
 
     @inline(never)
@@ -26,6 +28,7 @@ package struct ReportFields {
             text.name(name)
             return value.write(to: &text)
         }
+
         guard name == wanted else { return }
         do { outcome = .success(try value.read(from: &scanner)) } catch { outcome = .failure(error) }
     }

@@ -1,4 +1,4 @@
-/// What a member's start has decided, and who has dialled it without being its peer.
+/// The decisions that a member made at its start, and the connections from members that are not its peers.
 package struct StartReport: Report {
     /// Why `--force-new-cluster` was ignored; empty if it was not.
     package var ignoredForce = ""

@@ -1,7 +1,7 @@
 package import MartletMVCC
 
 extension StoreReport {
-    /// Takes the figures that the store knows by itself.
+    /// Fills in the figures that the store provides. Those of the leases and the compaction time keep their defaults.
     package init(_ store: Store, quotaBytes: Int64) {
         self.init()
         let (numbers, sizes) = (store.numbers(), store.backendSizes)

@@ -100,7 +100,7 @@ package struct KeyHistory: Report {
 /// One change of a key.
 package struct VersionRow: Report {
     package var revision = 0
-    /// 0 for a deletion.
+    /// The key's version after the change; 0 for a deletion.
     package var version = 0
 
     package init() {}

@@ -7,7 +7,7 @@ package struct EndpointView: Sendable {
     package var member = ""
     /// The start of the member's process; nil if it is unknown.
     package var startTime: Double?
-    /// Empty without a leader.
+    /// The leader's ID; empty without a leader.
     package var leader = ""
     package var members: [String] = []
 
@@ -41,6 +41,7 @@ package struct EndpointView: Sendable {
         return nil
     }
 
+    /// Describes the evidence that two endpoints belong to different clusters; nil if there is none.
     private func difference(from other: EndpointView) -> String? {
         if cluster != other.cluster { return "their IDs are \(cluster) and \(other.cluster)" }
         if !bootstrap.isEmpty, !other.bootstrap.isEmpty, bootstrap != other.bootstrap {
@@ -49,6 +50,7 @@ package struct EndpointView: Sendable {
         if member == other.member, let startTime, let otherStart = other.startTime, startTime != otherStart {
             return "two processes run as the member \(member), as with a copied disk"
         }
+
         // During an election, the members of one cluster name different leaders, but know both.
         guard !leader.isEmpty, !other.leader.isEmpty, leader != other.leader,
             !members.contains(other.leader) || !other.members.contains(leader)

@@ -1,4 +1,4 @@
-/// The rules for clients' certificates, recorded addresses, and members that answer but take no part.
+/// The rules for clients' certificates, the URLs in the member list, and members that respond but do not participate.
 extension Examination {
     /// True if members join with tokens, and get their certificates from the cluster.
     var hasOwnAuthority: Bool { cluster.members.contains { $0.report?.access.hasOwnAuthority == true } }
@@ -15,24 +15,30 @@ extension Examination {
                     hasOwnAuthority: report.access.hasOwnAuthority,
                     now: report.time)
             }
+
             about(member) {
                 $0.checkRenewal(member, report)
                 if !$0.checkPeerURLs(member) { $0.checkPart(member, report) }
             }
         }
+
         about(cluster.members.first { !$0.responds }) { $0.checkSilentMove() }
     }
 
     // MARK: Certificates
 
-    /// - Parameter directory: the place of the client's files, if the caller knows it.
+    /// Adds a finding if a client's certificate has expired or expires soon.
+    ///
+    /// - Parameter directory: The directory of the client's files, if the caller knows it.
     package mutating func checkClientCertificate(
         _ client: ClientCertificateReport, of owner: String, directory: String? = nil, hasOwnAuthority: Bool,
         now: Double
     ) {
         guard client.endsSoon(now: now) else { return }
+
         let left = Double(client.endTime) - now
         let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
+
         var remedy =
             "Renew it with kubeadm certs renew, or as below, where CA_FOLDER contains the CA, FOLDER contains the "
             + "certificates, and HOST stands for all names and addresses of their host. The client must "
@@ -51,6 +57,7 @@ extension Examination {
                 "martletctl certificate issue \(Self.word(client.name, otherwise: "NAME")) "
                 + "--out-dir \(Self.word(directory, otherwise: "DIRECTORY")) --renew"
         }
+
         add(
             left < Limits.certificateCriticalSeconds ? .critical : .warning,
             directory == nil ? .clientCertificateEnds : .certificateEnds, "The certificate of \(owner) \(end).",
@@ -68,7 +75,8 @@ extension Examination {
             command: "journalctl -u \(service) -n 100")
     }
 
-    /// A text as one word of a command. Clients choose their names, so anything unusual is replaced.
+    /// Returns `text` if it is safe as one word of a shell command, and otherwise the placeholder. Clients choose their
+    /// own names, so a name may contain anything.
     private static func word(_ text: String?, otherwise placeholder: String) -> String {
         guard let text, !text.isEmpty, !text.hasPrefix("-"),
             text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:@/,[]%".contains($0)) })
@@ -78,11 +86,13 @@ extension Examination {
 
     // MARK: Addresses
 
+    /// Returns whether the member is configured with other peer URLs than the member list has.
     private func hasMoved(_ member: ObservedMember) -> Bool {
         let given = member.report?.access.givenPeerURLs ?? []
         return !given.isEmpty && !member.peerURLs.isEmpty && given != member.peerURLs.sorted()
     }
 
+    /// Returns whether the member's host lacks the IP address of `url`.
     private func isForeign(_ url: String, to member: ObservedMember) -> Bool {
         // A container never has the address of its machine.
         member.isContainer || member.report?.access.foreignURLs.contains(url) == true
@@ -96,10 +106,12 @@ extension Examination {
         }
     }
 
-    /// Finds a member that works only because it lends connections or because of `--moved-members`, or that has moved
-    /// and reaches nobody. Returns whether there is a finding.
+    /// Adds a finding if the other members do not reach a member at its recorded peer URLs. Such a member is cut off,
+    /// or works only through connections that it opens for them or through `--moved-members`. Returns whether it added
+    /// one.
     private mutating func checkPeerURLs(_ member: ObservedMember) -> Bool {
         let access = member.report?.access ?? AccessReport()
+
         // Members of 0.3.0 and members without a console do not tell what they dial.
         let others = cluster.members.filter { $0.id != member.id }
         let isKnown = others.contains { $0.report?.access.dialledURLs.isEmpty == false || cluster.newest?.leader == "" }
@@ -109,16 +121,19 @@ extension Examination {
         return true
     }
 
-    /// Finds a member that only the one with `--moved-members` reaches. Without a leader it cannot tell of its move.
+    /// Finds a moved member that does not respond, but to which a peer with `--moved-members` is connected. Without a
+    /// leader, the moved member cannot record its new URL.
     private mutating func checkSilentMove() {
         let silent = cluster.members.filter { !$0.responds }
         let known = cluster.members.flatMap { $0.peerURLs + ($0.report?.access.givenPeerURLs ?? []) }
+
         // A member that cannot connect to the silent one knows nothing of its address.
         let witnesses = cluster.members.compactMap(\.report).filter { report in
             !report.peerFailures.contains { $0.member == silent.first?.id }
         }
         let dialled = witnesses.flatMap(\.access.dialledURLs)
         let unknown = Set(dialled.filter { $0.contains(":") }).subtracting(known)
+
         guard silent.count == 1, unknown.count == 1, let url = unknown.first else { return }
         add(
             .warning, .peerURLDead, "\(silent[0].title) does not respond, but another member is connected to \(url).",
@@ -147,6 +162,7 @@ extension Examination {
             remedy = "Record the peer URLs that the member has now:"
             command = "martletctl member update \(member.id) --peer-urls=\(given)"
         }
+
         let effect =
             member.isLearner
             ? "The learner should not become a voter until the others reach it there"
@@ -156,10 +172,11 @@ extension Examination {
             why: "\(evidence). \(effect).", remedy: remedy, command: command)
     }
 
-    /// Judges the recorded URLs of answering members that take no connection from the caller. The caller may be behind
-    /// a firewall or a forwarded port, so this alone gives only a note.
+    /// Reports the recorded URLs of responding members to which the caller could not connect. The caller may be behind
+    /// a firewall or a forwarded port, so without further evidence the finding is only a note.
     ///
-    /// - Parameter failures: the reason for each such URL. `reached` has the URLs that took a connection.
+    /// - Parameter failures: The reason for each URL at which the connection failed.
+    /// - Parameter reached: The URLs that accepted a connection.
     package mutating func checkRecordedURLs(failures: [String: String], reached: Set<String>) {
         let reachesClients = cluster.members.contains { $0.clientURLs.contains(where: reached.contains) }
         for member in cluster.members where member.responds {
@@ -183,8 +200,10 @@ extension Examination {
                 why: "Commands with --cluster, and clients that follow the list of members, fail there.",
                 remedy: advice.remedy, command: advice.command)
         }
+
         let problem = "The recorded peer URL of \(member.title), "
         guard !findings.contains(where: { $0.isOf(.peerURLDead) && $0.member == member.title }) else { return }
+
         for url in member.peerURLs where !isDialled(url, of: member) {
             guard let reason = failures[url] else { continue }
             if hasMoved(member) || isForeign(url, to: member) && cluster.members.count > 1 {
@@ -208,6 +227,7 @@ extension Examination {
     private mutating func checkPart(_ member: ObservedMember, _ report: MemberReport) {
         // Other rules explain a cluster without a leader, and a recovery.
         guard let newest = cluster.newest, !newest.leader.isEmpty, !report.isRecovering else { return }
+
         if report.leader.isEmpty || report.appliedIndex == 0 && newest.appliedIndex > 0 {
             let state = report.appliedIndex == 0 ? "has no data yet" : "follows no leader"
             add(

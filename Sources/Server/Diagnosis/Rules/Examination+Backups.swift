@@ -1,6 +1,7 @@
-/// The rules about the place of a member's backups.
+/// The rules for a member's backup location.
 extension Examination {
-    /// How a command names the location. The reports have only its digest.
+    /// The placeholder for the backup location in a suggested command, and the hint that explains it. The reports
+    /// contain only a digest of the location. On a host that is set up, the commands find the location themselves.
     private var location: (word: String, hint: String) {
         isSetUp ? ("", ", on that member's host") : (" PLACE", ", with the value of --backup-to as PLACE")
     }
@@ -15,6 +16,7 @@ extension Examination {
                 remedy: "Give it the same --backup-recipient as the other members, and run on its host:",
                 command: "systemctl restart \(service)")
         }
+
         if backups.withheldFor.isEmpty, !backups.unknownRecipients.isEmpty {
             add(
                 .critical, .backupWithheld,
@@ -25,6 +27,7 @@ extension Examination {
                     + "directory, and run on its host:",
                 command: "systemctl restart \(service)")
         }
+
         if backups.isLocationFull {
             let thinning = report.flags.filter { $0.name.hasPrefix("backup-keep-") && $0.value != "0" }
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
@@ -35,6 +38,7 @@ extension Examination {
                 remedy: "Give the location more space,\(others) or lower \(flags) and run on the member's host:",
                 command: "systemctl restart \(service)")
         }
+
         if !backups.otherBranch.isEmpty, cluster.members.count == 1 {
             addOutdatedImage(member, backups)
         } else if !backups.otherBranch.isEmpty {
@@ -49,11 +53,12 @@ extension Examination {
                     + "(-t). This lists the backups\(location.hint):",
                 command: "martletctl backup list\(location.word)")
         }
+
         if !backups.otherHistories.isEmpty { checkOtherHistories(member, backups) }
     }
 
-    /// A member that is alone has no peer that could stop it, so only the backups show that its history went on
-    /// elsewhere.
+    /// Adds the critical finding for a single member that lacks changes which are in its backups. It has no peer that
+    /// could stop it, so only the backups show that its history has continued elsewhere.
     private mutating func addOutdatedImage(_ member: ObservedMember, _ backups: BackupReport) {
         let replacing = isSetUp ? "martletctl invite --replace \(member.title)" : "martletctl member replace"
         add(
@@ -85,6 +90,7 @@ extension Examination {
                 command: "martletctl backup remove\(location.word) --history \(id)")
             return
         }
+
         add(
             .warning, .backupOtherHistory, text,
             why: "The member may have started empty after it lost its data, or its disk is not mounted.",

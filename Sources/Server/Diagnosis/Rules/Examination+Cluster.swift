@@ -1,9 +1,11 @@
 /// The rules that compare members.
 extension Examination {
+    /// Reports a lost quorum, a missing leader, members that do not respond, and a cluster of only two voters.
     mutating func checkQuorum() {
         let voters = cluster.members.count { !$0.isLearner }
         let responding = cluster.members.count { !$0.isLearner && $0.responds && $0.report?.isRecovering != true }
         let needed = voters / 2 + 1
+
         let silent = silentMembers
         let problem =
             silent.map { silent.count == 1 ? $0.titleWithRole : $0.title }.joined(separator: ", ")
@@ -13,11 +15,15 @@ extension Examination {
         let reasons =
             links.map { " " + $0.text }.joined()
             + silent.filter { silentBesideK3s.contains($0.id) }.map(Self.textOfFirstImage).joined()
+        // A peer that refuses a connection is running, so the advice for the refusal replaces the advice to start it.
         let refusal = links.first(where: \.isRefusal).map(advice)
+
         guard responding >= needed else {
-            // If all members answer, the finding about their recovery says it all.
+            // If all members respond, some are recovering, and `checkRecovery` has reported that.
             if silent.isEmpty { return }
-            // Going on alone beside a majority that is only cut off would lose the writes that it takes.
+
+            // A majority that does not respond may only be cut off. Forcing a new cluster would lose the writes it
+            // accepts.
             let advice: String =
                 silent.count(where: { !$0.isLearner }) >= needed
                 ? "This member may only be cut off, while the others accept writes. Check its network, and run "
@@ -31,12 +37,14 @@ extension Examination {
                 remedy: refusal?.remedy ?? "\(advice) If they are stopped, run on their hosts:",
                 command: refusal?.command ?? "systemctl start \(service)")
         }
+
         if cluster.newest?.leader == "" {
             add(
                 .critical, .noLeader, "The cluster has no leader.", why: "Writes and linearizable reads fail.",
                 remedy: "Look for refused peer connections and stalled disks in the members' logs:",
                 command: "journalctl -u \(service) -n 100")
         }
+
         let repairs = cluster.members.flatMap { $0.report?.peerRepairs ?? [] }
         if silent.count == 1, let repair = repairs.first(where: { $0.member == silent[0].id }) {
             add(
@@ -65,7 +73,8 @@ extension Examination {
         }
     }
 
-    /// A member from before `invite` listens only on loopback, so the others cannot tell it that it is outdated.
+    /// Warns that the host may run from a disk image from before `invite`. Such a member listens only on loopback, so
+    /// the other members cannot tell it that it is outdated.
     private static func textOfFirstImage(of member: ObservedMember) -> String {
         " The k3s of \(member.title) responds, and its member does not. If that host was started from a disk image "
             + "from before it had peers, it serves a second cluster with old data: stop k3s there, and replace the "
@@ -135,6 +144,7 @@ extension Examination {
                 widest = (ahead - behind, one.title, other.title)
             }
         }
+
         guard widest.seconds > 0 else { return }
         add(
             .warning, .clocksApart,
@@ -144,9 +154,10 @@ extension Examination {
     }
 
     mutating func checkFlags() {
-        // A store-only member reports fewer flags for backups.
+        // The list of flags comes from a server, because a store-only member reports fewer backup flags.
         var servers: ClusterReport = cluster
         servers.members.removeAll(where: \.isStoreOnly)
+
         for flag in servers.newest?.flags ?? [] {
             let members = cluster.members.filter { !$0.isStoreOnly || Self.flagsOfStoreOnly.contains(flag.name) }
             guard let values = differences(among: members, { $0.flags.first { $0.name == flag.name }?.value }) else {
@@ -160,6 +171,7 @@ extension Examination {
                 remedy: "Set the same value everywhere, and restart the changed members one at a time:",
                 command: "systemctl restart \(service)")
         }
+
         guard let versions = differences(among: cluster.members, { $0.version }) else { return }
         let image: String =
             cluster.members.contains(where: \.isContainer) ? "Recreate the container with the new image. " : ""
@@ -184,7 +196,7 @@ extension Examination {
     mutating func checkLag(_ member: ObservedMember, _ report: MemberReport) {
         guard let newest = cluster.newest else { return }
         let lag = newest.commitIndex - report.appliedIndex
-        // Tolerates one more second of writes, because the members answer at different times.
+        // The limit allows for one more second of writes, because the members respond at different times.
         guard Double(lag) > Limits.lagEntries + newest.writesPerSecond else { return }
         add(
             .warning, .memberLags, "\(member.title) is \(lag) entries behind.",

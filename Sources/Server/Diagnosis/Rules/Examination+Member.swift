@@ -2,9 +2,11 @@
 extension Examination {
     mutating func checkDiskSpace(_ member: ObservedMember, _ disk: DiskReport) {
         guard disk.isFull || disk.freeBytes ?? .max < Limits.freeBytes else { return }
+
         let state = disk.isFull ? "is full" : "has only \(Wording.bytes(disk.freeBytes ?? 0)) free"
         var remedy = "Enlarge the disk or delete other files. This returns the store's free pages at once:"
         var command = "martletctl defrag --cluster"
+
         // Pages that hold history are not free, so a defragmentation alone returns none of them.
         if !member.isStoreOnly, let store = member.report?.store, store.historyBytes > max(store.usedBytes / 4, 8 << 20)
         {
@@ -13,6 +15,7 @@ extension Examination {
                 + "\(Wording.bytes(store.historyBytes)). " + Self.compaction
             command = "martletctl compaction --physical \(store.revision) && " + command
         }
+
         add(
             disk.isFull ? .critical : .warning, .diskSpace, "The disk of \(member.title) \(state).",
             why: member.isStoreOnly
@@ -27,6 +30,7 @@ extension Examination {
             "Give the write-ahead log a disk of its own with --wal-dir, or give the running member priority on the "
             + "disk:"
         var command = "ionice -c2 -n0 -p $(ls /proc/$(pidof -s \(service))/task)"
+
         let faster = cluster.members.first {
             !$0.isLearner && !$0.isStoreOnly && $0.id != member.id && $0.report?.disk.isSlow == false
         }
@@ -34,10 +38,12 @@ extension Examination {
             remedy = "Give the write-ahead log a faster disk with --wal-dir. Until then, let \(faster.title) lead:"
             command = "martletctl move-leader \(faster.id)"
         }
+
         func slow(_ operations: String, _ seconds: Double?, _ limit: Double) -> String {
             "The disk of \(member.title) is slow: \(operations) take \(Wording.duration(seconds ?? 0)) (p99), "
                 + "and etcd's limit is \(Wording.duration(limit))."
         }
+
         if disk.busySeconds > Limits.stallSeconds {
             add(
                 .critical, .diskStalled,
@@ -58,12 +64,15 @@ extension Examination {
         }
     }
 
+    /// Adds a finding for each certificate that has expired or expires soon.
+    ///
     /// - Parameter now: The time on the owner's clock, in seconds since 1970.
     package mutating func checkCertificates(_ certificates: [CertificateReport], of owner: String, now: Double) {
         for certificate in certificates {
             let left = Double(certificate.endTime) - now
             guard left < Limits.certificateWarningSeconds else { continue }
             let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
+
             var remedy =
                 "Renew it with kubeadm certs renew, or as below, where CA_FOLDER contains the CA, FOLDER contains the "
                 + "certificates, and HOST stands for all names and addresses of their host. Members load new files "
@@ -84,6 +93,7 @@ extension Examination {
                     + "directory as DATA_DIR:"
                 command = "rm -r DATA_DIR/fixtures && systemctl restart \(service)"
             }
+
             add(
                 left < Limits.certificateCriticalSeconds ? .critical : .warning, .certificateEnds,
                 "The certificate of \(owner) (--\(certificate.flag)) \(end).",
@@ -93,6 +103,7 @@ extension Examination {
 
     mutating func checkRecovery(_ member: ObservedMember, _ report: MemberReport) {
         guard report.isRecovering else { return }
+
         let hasLeader = !report.leader.isEmpty
         let state =
             hasLeader
@@ -134,10 +145,12 @@ extension Examination {
 
     mutating func checkBackups(_ member: ObservedMember, _ report: MemberReport) {
         checkBackupLag(member, report)
+
         let interval = Double(report.backupIntervalSeconds)
         let age = report.time - report.backupTime
         let hadChance = report.backupFailures > 0 || report.runningSeconds > 2 * interval
         guard interval > 0, age > 2 * interval, hadChance else { return }
+
         // With continuous backups, only the lag tells what a restore loses.
         let isContinuous = report.backupChangesIntervalSeconds > 0
         add(

@@ -8,12 +8,13 @@ extension Examination {
 
         var text: String { "\(from.title) cannot connect to \(to.title): \(reason)." }
 
-        /// True if one side's certificate was refused, or only one side uses TLS. A silent member fails a handshake too.
+        /// True if one side's certificate was refused, or only one side uses TLS. Only specific messages count, because
+        /// a handshake also fails if the member does not respond.
         var isOfTLS: Bool {
             says("certificate", "remote error: tls", "handshake failed", "look like a TLS", "wants TLS")
         }
 
-        /// True if a process answers at the peer URL, so that starting the member cannot help.
+        /// True if a process responds at the peer URL, so that starting the member cannot help.
         var isRefusal: Bool {
             isOfTLS || says("cluster ID mismatch", "the call is for member", "peer protocol version", "removed from")
         }
@@ -36,7 +37,7 @@ extension Examination {
         return links.filter(\.isRefusal) + links.filter { !$0.isRefusal }
     }
 
-    /// The advice for a link whose far end runs.
+    /// Returns the advice for a failed connection to a member that is running.
     func advice(for link: BrokenLink) -> (remedy: String, command: String) {
         let remedy =
             if link.isOfTLS {
@@ -52,7 +53,7 @@ extension Examination {
         return (remedy, "journalctl -u \(service) -n 100")
     }
 
-    /// Finds two members that both answer the observer, but cannot connect to each other.
+    /// Finds two members that both respond to the observer, but cannot connect to each other.
     mutating func checkLinks() {
         guard let link = brokenLinks.first(where: { $0.to.responds }) else { return }
         let (remedy, command) = advice(for: link)

@@ -1,4 +1,4 @@
-/// The rules for what is suspicious about a member's start, and no reason to stop it.
+/// The rules for circumstances of a member's start that are suspicious, but do not justify stopping the member.
 extension Examination {
     mutating func checkStart(_ member: ObservedMember, _ report: MemberReport) {
         if !report.start.ignoredForce.isEmpty {
@@ -9,6 +9,7 @@ extension Examination {
                 remedy: "Remove the flag from the member's settings, and restart the member:",
                 command: "systemctl restart \(service)")
         }
+
         if report.start.wasEmpty, report.isRecovering, report.leader.isEmpty {
             add(
                 .warning, .emptyDisk, "The data directory of \(member.title) was empty at its start.",
@@ -16,8 +17,10 @@ extension Examination {
                 remedy: "Before you accept a loss, look for the disk on its host. Mount it, and restart the member:",
                 command: "lsblk --fs")
         }
+
         for rival in report.start.rivals { addSplit(between: member, and: rival) }
-        // A caller of the last minute may have joined this cluster since.
+
+        // A member of another cluster that connected in the last minute may have joined this cluster since.
         let peerURLs: [String] = cluster.members.filter(\.responds).flatMap(\.peerURLs)
         for stranger in report.start.strangers {
             if stranger.split(separator: " ").contains(where: { peerURLs.contains(String($0)) }) { continue }
@@ -40,6 +43,7 @@ extension Examination {
             case "ancestor": "This cluster was restored, forced or grown from that cluster's data."
             default: "Both were restored, forced or copied from the same data."
             }
+
         let adding: String = isSetUp ? "with martletctl invite" : "as new members, with empty data directories"
         add(
             .critical, .clusterSplit,

@@ -6,6 +6,7 @@ extension Examination {
         let named = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
         let voters = cluster.members.filter { !$0.isLearner }
         let hasSoundMajority = voters.count { $0.responds && !named.contains($0.id) } > voters.count / 2
+
         for id in named {
             let member = cluster.members.first { $0.id == id }
             var remedy =
@@ -29,6 +30,7 @@ extension Examination {
                     + "directory (NEW):"
                 command = "martletctl snapshot restore BACKUP --data-dir NEW"
             }
+
             about(member) {
                 $0.add(
                     .critical, .corrupt, "The alarm CORRUPT names \(member?.title ?? "no current member").",
@@ -39,15 +41,18 @@ extension Examination {
     }
 
     mutating func checkQuota(_ newest: MemberReport) {
+        // The member that is closest to its quota decides.
         var store = newest.store
         for member in cluster.members {
             if let other = member.report?.store, other.share > store.share { store = other }
         }
+
         // A full disk raises the same alarm, and has a rule of its own.
         let isRefusing =
             newest.alarms.contains { $0.kind == "NOSPACE" }
             && !cluster.members.contains { $0.report?.disk.isFull == true }
         guard isRefusing || store.share >= Limits.quotaWarningShare else { return }
+
         var remedy = "Raise --quota-backend-bytes, or delete keys and compact. This shows what uses the space:"
         var command = "martletctl du"
         if isEtcd {
@@ -64,6 +69,7 @@ extension Examination {
             remedy = "The history takes \(Wording.bytes(store.historyBytes)). " + Self.compaction
             command = "martletctl compaction \(store.revision)"
         }
+
         let size =
             store.quotaBytes > 0
             ? "\(Wording.percent(store.share)) of its quota of \(Wording.bytes(store.quotaBytes))"
@@ -107,6 +113,7 @@ extension Examination {
         let age = min(report.time - store.compactionTime, report.runningSeconds)
         guard historyHolder == nil else { return }
         guard !isAutomatic, isMuch, store.compactRevision == 0 || age > Limits.compactionSeconds else { return }
+
         let when = store.compactRevision == 0 ? "was never compacted" : "was not compacted for \(Wording.duration(age))"
         add(
             .warning, .noCompaction,
@@ -117,6 +124,7 @@ extension Examination {
     }
 
     mutating func checkLeases(_ store: StoreReport) {
+        // This is a lower bound of the leases without keys, because several keys can share a lease.
         let empty = store.leases - (store.leasedKeys ?? store.keys)
         guard empty >= max(Limits.emptyLeases, store.leases / 2) || store.leases >= Limits.leases else { return }
         add(
@@ -130,5 +138,6 @@ extension Examination {
 }
 
 extension StoreReport {
+    /// The fraction of the quota that is used; 0 without a quota.
     fileprivate var share: Double { quotaBytes > 0 ? Double(usedBytes) / Double(quotaBytes) : 0 }
 }

@@ -1,12 +1,13 @@
-/// What the rules say differently about a store-only member.
+/// The advice that differs for a store-only member, which votes but runs no k3s.
 extension Examination {
-    /// The flags that such a member takes from the servers, and the one that would weaken its vote. It serves no clients,
-    /// compacts nothing and makes no backups, so its other flags may differ.
+    /// The flags that must be equal on a store-only member too: those that it copies from the servers, and
+    /// `unsafe-no-fsync`, which would weaken its vote. It serves no clients, compacts nothing and writes no backups, so
+    /// its other flags may differ.
     static let flagsOfStoreOnly: [String] = [
         "quota-backend-bytes", "heartbeat-interval", "election-timeout", "pre-vote", "unsafe-no-fsync",
     ]
 
-    /// The container's form of a command for the package's service.
+    /// Translates a suggested command for the systemd service into its equivalent for Docker.
     static func inContainer(_ command: String) -> String {
         if command.hasPrefix("journalctl -u ") { return "docker logs --tail 100 martlet" }
         if command.hasPrefix("systemctl ") {
@@ -30,7 +31,7 @@ extension Examination {
 }
 
 extension ObservedMember {
-    /// The title, and the role unless the name says it.
+    /// The title, preceded by the role of a store-only member. A name that only repeats the role is left out.
     var titleWithRole: String {
         isStoreOnly ? "The store-only member" + (name == "store-only" ? "" : " " + title) : title
     }

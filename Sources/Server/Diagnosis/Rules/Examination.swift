@@ -1,4 +1,12 @@
-// The rules by which the console and `martletctl doctor` judge a cluster. They are pure functions of its reports.
+// Diagnosis contains the reports that describe a cluster, the scans that summarise a store, and the rules by which the
+// console and `martletctl doctor` turn reports into findings.
+//
+// Owner thread: none for reports and rules, which are values. A scan belongs to the thread of its `StoreReader`.
+//
+// Invariants:
+// - The rules do no I/O and read no clock, so the same input gives the same findings.
+// - The names of rules and of JSON fields never change, because scripts and other releases read them.
+// - A scan holds no lock and pins no revision between its steps.
 
 /// Applies the rules to the reports of a cluster.
 package struct Examination {
@@ -7,12 +15,12 @@ package struct Examination {
     let usage: UsageReport?
     /// True if the members run etcd, for which some remedies differ.
     let isEtcd: Bool
-    /// True on a host that `martletctl setup` has made, where the commands know the backups and manage the members.
+    /// True on a host that `martletctl setup` has configured. The advice can then use the host commands.
     package var isSetUp = false
     /// The IDs of the members that do not respond, although the k3s of their host does.
     package var silentBesideK3s: [String] = []
     private var found: [Finding] = []
-    /// See `about`.
+    /// The member that new findings are attributed to. `about` sets it.
     private var subject: ObservedMember?
 
     package init(_ cluster: ClusterReport, usage: UsageReport? = nil, isEtcd: Bool = false) {
@@ -49,6 +57,7 @@ package struct Examination {
         for member in cluster.members {
             if let report = member.report { about(member) { $0.checkRecovery(member, report) } }
         }
+
         checkDuplicates()
         about(cluster.members.first { $0.report?.isCommitStalled == true }) { $0.checkReplication() }
         about(silentMembers.first) { $0.checkQuorum() }
@@ -58,6 +67,7 @@ package struct Examination {
         checkClocks()
         checkFlags()
         checkAccess()
+
         for member in cluster.members {
             guard let report = member.report else { continue }
             about(member) { $0.checkMember(member, report) }
@@ -79,6 +89,7 @@ package struct Examination {
         guard let newest = cluster.newest else { return }
         checkCorruption(newest)
         checkQuota(newest)
+
         for member in cluster.members {
             guard let report = member.report else { continue }
             about(member) {
@@ -86,6 +97,7 @@ package struct Examination {
                 $0.checkDiskSpeed(member, report)
             }
         }
+
         checkCompaction(newest)
         checkLeases(newest.store)
     }

@@ -1,4 +1,4 @@
-/// One thing that is wrong, with its consequence and its remedy.
+/// A problem that a rule has found, with its consequence and its remedy.
 package struct Finding: Report {
     /// The cases are ordered from most to least severe.
     package enum Severity: String, Sendable, CaseIterable {

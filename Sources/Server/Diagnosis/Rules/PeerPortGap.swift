@@ -1,5 +1,5 @@
-/// A way in which a client can pass for a member, although the client port demands certificates. Members are not bound
-/// by users and roles.
+/// A misconfiguration that lets a client impersonate a member, although the client port requires certificates. Users
+/// and roles do not restrict what a member may do.
 package enum PeerPortGap: String, Sendable {
     /// The peer port trusts the clients' CA, and allows every name.
     case sharedAuthority = "shared-ca"

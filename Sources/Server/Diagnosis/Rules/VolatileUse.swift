@@ -1,9 +1,10 @@
-/// What a durable store and its host show of a volatile store, and of the API servers that use the two.
+/// The evidence about a volatile store, and the rules that judge it. A volatile store is a second server that keeps
+/// Kubernetes' Leases in memory, beside the durable store.
 ///
 /// Leases in a volatile store are seen by one machine only. A second API server would elect leaders of its own.
 package struct VolatileUse: Equatable, Sendable {
     /// A volatile store puts this key, its mark, into its durable store at every start. The value is the first revision
-    /// of its newest life. Backups have the mark too, so it does not prove that a volatile store is in use.
+    /// after that start. Backups contain the mark too, so it does not prove that a volatile store is in use.
     package static let key = "/martlet/volatile-store"
     /// The key in which a volatile store names its socket, unless that has always been `defaultSocket`.
     package static let socketKey = "/martlet/volatile-socket"
@@ -25,9 +26,9 @@ package struct VolatileUse: Equatable, Sendable {
     package var errors: [String] = []
     /// Whether k3s' settings send the Leases to the volatile store; nil on a host without k3s.
     package var isNamedByK3s: Bool?
-    /// True if its service is enabled, or it has left its socket behind.
+    /// True if the volatile store's service is enabled, or its socket was left behind.
     package var hasTraces = false
-    /// True on a host that `martletctl setup` has made.
+    /// True on a host that `martletctl setup` has configured.
     package var isSetUp = false
 
     package init() {}
@@ -38,6 +39,7 @@ package struct VolatileUse: Equatable, Sendable {
         guard isNamedByK3s ?? (hasTraces && durableAPIServerCount == 0) else { return leftMark }
         // A volatile store refuses to start beside a cluster.
         if memberCount > 1 { return sharing }
+
         return Finding(
             .critical, .volatileStoreDown, "The volatile store of the Leases does not respond: \(failure).",
             why: "An API server that keeps its Leases there cannot start, and its controllers stop.",
@@ -51,6 +53,7 @@ package struct VolatileUse: Equatable, Sendable {
         if serverNodeCount > 1 { signs.append("\(serverNodeCount) Nodes are servers") }
         if durableAPIServerCount > 0 { signs.append("an API server keeps its Leases in the durable store") }
         guard !signs.isEmpty else { return nil }
+
         let advice = sharingAdvice
         return Finding(
             .critical, .volatileStoreShared,
@@ -59,7 +62,7 @@ package struct VolatileUse: Equatable, Sendable {
             remedy: advice.remedy, command: advice.command)
     }
 
-    /// No command stops the volatile store while k3s needs it.
+    /// The advice never suggests a command that stops the volatile store while k3s needs it.
     private var sharingAdvice: (remedy: String, command: String) {
         if isSetUp, memberCount > 1 || isNamedByK3s == false {
             return ("This gives k3s and the stores matching settings:", "martletctl setup")
@@ -70,6 +73,7 @@ package struct VolatileUse: Equatable, Sendable {
                     + "delete the Nodes of former servers, which this lists:", "k3s kubectl get nodes"
             )
         }
+
         let steps =
             "With one k3s server, put martlet-volatile.yaml into its config.yaml.d, and delete the Nodes of former "
             + "servers. With several, remove that file and martlet-one-server.yaml from each, restart k3s, and then run"

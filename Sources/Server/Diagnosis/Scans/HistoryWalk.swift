@@ -15,6 +15,7 @@ struct HistoryWalk {
     private(set) var isComplete = false
     /// The current block has the revisions after `start` through `floor`. It was read through `position`.
     private var block: (start: Int64, position: Int64)?
+    /// The revisions that have been read, each with the index of its first event that has not been visited.
     private var unvisited = Deque<(revision: RevisionEvents, sub: UInt32)>()
     /// The rest of a stored revision that is too large for one step.
     private var large: (revision: Int64, sub: UInt32)?
@@ -35,6 +36,7 @@ struct HistoryWalk {
             // Each block counts against the limit, because a restore can leave a billion revisions without events.
             spent.events += 1
         }
+
         var room = ScannedStore.stepRows
         if unvisited.isEmpty { try read(source) }
         while room > 0, let (revision, sub) = unvisited.popFirst() {
@@ -46,6 +48,7 @@ struct HistoryWalk {
             if let next = slice.nextSub { unvisited.prepend((revision, next)) }
             room -= slice.events.count
         }
+
         if let block, block.position >= floor, unvisited.isEmpty, large == nil {
             floor = block.start
             self.block = nil
@@ -53,6 +56,7 @@ struct HistoryWalk {
         return true
     }
 
+    /// Reads the next part of the current block into `unvisited`, from memory if possible and otherwise from the file.
     private mutating func read(_ source: ScannedStore) throws(StoreError) {
         let (rows, bytes) = (ScannedStore.stepRows, ScannedStore.stepBytes)
         if let (revision, sub) = large {
@@ -61,12 +65,14 @@ struct HistoryWalk {
             large = slice?.nextSub.map { (revision, $0) }
             return
         }
+
         guard let after = block?.position else { return }
         if let found = source.store.tailEvents(after: after, through: floor, maxBytes: bytes) {
             for revision in found { unvisited.append((revision, 0)) }
             block?.position = found.last?.main ?? floor
             return
         }
+
         do {
             let (found, through) = try source.reader.historyEvents(
                 after: after, maxRevisions: Int(floor - after), maxBytes: bytes, maxEvents: rows, wantPrevious: false)
@@ -79,6 +85,7 @@ struct HistoryWalk {
             }
             block?.position = through
         } catch {
+            // If a compaction has overtaken the walk, the block continues after the compacted revision.
             guard case .compacted(let revision) = error else { throw error }
             block?.position = revision
         }

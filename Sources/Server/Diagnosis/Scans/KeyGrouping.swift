@@ -17,6 +17,7 @@ package enum KeyGrouping: Sendable {
         func part(from start: Int) -> ArraySlice<UInt8>? {
             key.dropFirst(start).firstIndex(of: Self.slash).map { key[start...$0] }
         }
+
         var last: ArraySlice<UInt8>?
         switch self {
         case .level(let prefix): last = part(from: max(1, prefix.count))
@@ -28,6 +29,7 @@ package enum KeyGrouping: Sendable {
                 last = part(from: first.endIndex) ?? first
             }
         }
+
         return last.map { Bytes(Array(key[..<$0.endIndex])) }
     }
 }

@@ -23,7 +23,7 @@ package struct KeyScope: Sendable, Equatable {
 
     package init(_ spans: [Span]) { self.spans = spans[...] }
 
-    /// O(log ranges).
+    /// Returns whether the key is in the scope, by a binary search of the ranges.
     package func contains(_ key: Bytes) -> Bool {
         var (low, high) = (spans.startIndex, spans.endIndex)
         while low < high {
@@ -55,6 +55,7 @@ package struct KeyScope: Sendable, Equatable {
 
     mutating func dropFirstSpan() { spans.removeFirst() }
 
+    /// Returns the smallest key that is greater than all keys with this prefix; nil if there is none.
     private static func firstKey(behind prefix: Bytes) -> Bytes? {
         prefix.array.lastIndex { $0 < 0xff }.map { Bytes(Array(prefix.array[..<$0]) + [prefix.array[$0] + 1]) }
     }

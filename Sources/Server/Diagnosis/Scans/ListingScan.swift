@@ -21,11 +21,13 @@ package final class ListingScan: StoreScan {
             unread.dropFirstSpan()
             return nil
         }
+
         let shown = Bytes(Array(key.array.prefix(KeyRow.keyBytesMax)))
         guard listing.rows.count < Self.rowsMax else {
             listing.next = KeyText.encode(shown)
             return listing
         }
+
         var row = KeyRow()
         // An overlong key is truncated, and shares a row with all keys that have the same beginning.
         if let prefix = grouping.prefix(of: shown) ?? (shown.count < key.count ? shown : nil) {
@@ -46,6 +48,6 @@ package final class ListingScan: StoreScan {
 }
 
 extension KeyRow {
-    /// Longer keys are cut, so that answers stay small and keys fit into URLs.
+    /// Longer keys are truncated, so that responses stay small and keys fit into URLs.
     static let keyBytesMax = 1024
 }

@@ -59,6 +59,7 @@ package struct ScannedStore {
             guard count > 0 else { return Bytes() }
             return try Bytes(count: count) { (buffer) throws(StoreError) in try plan.writeSlice(into: buffer) }
         }
+
         slice.withUnsafeBytes { bytes in
             var rows = ProtoReader(bytes)
             while (try? rows.nextField()) != nil, let row = try? KeyValueView(decoding: rows.bytes()) { body(row) }

@@ -2,8 +2,8 @@ package import MartletMVCC
 package import MartletPrimitives
 import MartletWire
 
-/// Sums up history, keys and watchers by prefix. Keys are counted in the index, without reading their values. Writes go
-/// on meanwhile, so the sums are not those of one revision.
+/// Sums up history, keys and watchers by prefix, in that order. Keys are counted in the index, without reading their
+/// values. Writes continue during the scan, so the sums do not describe a single revision.
 package final class UsageScan: StoreScan {
     /// Prefixes beyond `rowsMax`, and prefixes longer than `prefixBytesMax`, share one row.
     private static let rowsMax = 1000
@@ -32,6 +32,7 @@ package final class UsageScan: StoreScan {
         self.watched = watched[...]
         unread = self.scope
         recentAfter = recent.revision
+
         let revision = source.store.currentRevision
         history = HistoryWalk(from: revision)
         report.revision = Int(revision)
@@ -61,6 +62,7 @@ package final class UsageScan: StoreScan {
     private func count(_ revision: Int64, _ event: Event) {
         let key = event.withKey { Bytes(copying: $0) }
         guard scope.contains(key) else { return }
+
         let rowIndex = rowIndex(of: key)
         report.rows[rowIndex].revisions += 1
         // Includes the protobuf tag and length, to match the sizes that the index reports.
@@ -73,10 +75,12 @@ package final class UsageScan: StoreScan {
         report.rows[rowIndex].keys += 1
         report.rows[rowIndex].bytes += bytes
         report.rows[rowIndex].writes += Int(row.version)
-        // This record is still current, but the history walk has counted it. Subtracts it again.
+
+        // A current record is not history, so its size is subtracted again if the history walk has counted it.
         if row.revision > report.historyAfter, row.revision <= report.revision {
             report.rows[rowIndex].historyBytes = max(0, report.rows[rowIndex].historyBytes - bytes)
         }
+
         guard largest.count < Self.largestMax || bytes > largest[largest.count - 1].bytes else { return }
         largest.insert((row.key, bytes), at: largest.firstIndex { $0.bytes < bytes } ?? largest.count)
         if largest.count > Self.largestMax { largest.removeLast() }
@@ -88,6 +92,7 @@ package final class UsageScan: StoreScan {
         if let rowIndex = rowIndexes[prefix] { return rowIndex }
         if rowIndexes.count >= Self.rowsMax || prefix.count > Self.prefixBytesMax { prefix = "(other prefixes)" }
         if let rowIndex = rowIndexes[prefix] { return rowIndex }
+
         var row = UsageRow()
         row.prefix = KeyText.encode(prefix)
         rowIndexes[prefix] = report.rows.count
@@ -103,6 +108,7 @@ package final class UsageScan: StoreScan {
                 report.rows[rowIndex].recentWrites = Int(min(1e15, Double(report.rows[rowIndex].recentWrites) * factor))
             }
         }
+
         for (key, bytes) in largest {
             var row = KeyRow()
             (row.key, row.keys, row.bytes) = (

@@ -3,8 +3,8 @@ package import MartletPrimitives
 
 /// Lists the versions of a key, backwards from a revision.
 ///
-/// Each version leads to the one before, until the key's creation. A page ends there, because an earlier deletion can
-/// only be found by a search of the history. The next page begins with that search.
+/// A read just before a version's revision finds the previous version, back to the key's creation. A page ends there,
+/// because an earlier deletion can only be found by a search of the history. The next page begins with that search.
 package final class VersionScan: StoreScan {
     private static let versionsMax = 50
 
@@ -14,7 +14,7 @@ package final class VersionScan: StoreScan {
     private var deletion: Int64?
     private var history = KeyHistory()
 
-    /// - Parameter revision: 0 for the current one.
+    /// - Parameter revision: The revision at which the list begins; 0 for the current revision.
     package init(of source: ScannedStore, key: Bytes, revision: Int64) {
         self.key = key
         self.revision = min(revision > 0 ? revision : .max, source.store.currentRevision)
@@ -23,11 +23,13 @@ package final class VersionScan: StoreScan {
     package func step(_ source: ScannedStore) throws(StoreError) -> (any Report)? {
         if let walk = search.take() { return try searchDeletion(walk, source) }
         guard revision > 1 else { return history }
+
         let row: ScannedStore.Row?
         do { row = try source.rows(key, Bytes(), limit: 1, revision: revision).first } catch {
             guard case .compacted = error else { throw error }
             return history
         }
+
         if let row, history.versions.count < Self.versionsMax {
             add(row.revision, version: row.version)
         } else if history.versions.isEmpty {
@@ -48,6 +50,8 @@ package final class VersionScan: StoreScan {
             history.next = walk.isComplete ? nil : Int(walk.floor)
             return history
         }
+
+        // A block is read forwards, so the newest deletion is known only at the end of the block.
         if let deletion, walk.isBetweenBlocks { add(deletion, version: 0) } else { search = walk }
         return nil
     }
