@@ -2,17 +2,17 @@ import MartletTransportSecurity
 import NIOCore
 import Synchronization
 
-/// The connections to a peer port whose callers have shown no certificate. They may only ask to join or to meet, so they
-/// get little time, few bytes and few connections. The members' connections and memory stay free for the members. Any
-/// thread.
+/// Limits the connections to a peer port whose callers have presented no certificate. Such callers may only call `Join`
+/// and `Meet`, so they get little time, few bytes and few connections, and cannot exhaust the resources that members
+/// need. Any thread may use it.
 final class AnonymousConnections: Sendable {
     struct Limits: Sendable {
-        /// Half of the fewest connections that a peer port takes. One more closes the oldest, so that idle callers
-        /// cannot keep out a joiner, or a member that is in its handshake.
+        /// The limit is half of the lowest connection limit that a peer port can have. A further connection closes the
+        /// oldest, so that idle callers cannot lock out a joining server or a member that is in its handshake.
         var connectionsMax = 32
-        /// Longer than a joiner waits for its answer.
+        /// The lifetime of a connection. It is longer than a joining server waits for its response.
         var time = TimeAmount.seconds(40)
-        /// Several times the largest request to join.
+        /// The bytes that a connection may receive, which is several times the largest request to join.
         var bytesMax = 64 << 10
     }
 
@@ -30,16 +30,18 @@ final class AnonymousConnections: Sendable {
             timer.cancel()
             channels.withLock { $0.removeAll { $0 === channel } }
         }
+
         let oldest = channels.withLock { channels in
             channels.append(channel)
             return channels.count > limits.connectionsMax ? channels.removeFirst() : nil
         }
         oldest?.close(promise: nil)
+
         channel.closeFuture.whenComplete { _ in release() }
         try channel.pipeline.syncOperations.addHandler(Allowance(bytes: limits.bytesMax, onCertificate: release))
     }
 
-    /// Owner: the connection's event loop.
+    /// Closes a connection that receives too many bytes without a certificate. Owner: the connection's event loop.
     private final class Allowance: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
 

@@ -47,8 +47,10 @@ final class ClientCertificateCheck: ChannelInboundHandler {
             return context.fireUserInboundEventTriggered(event)
         }
         guard let peer = done.peer else { return pass(context, done, held: []) }
+
         let reason = peer.refusal(allowedHostnames: tls.allowedHostnames, allowedCommonNames: tls.allowedCommonNames)
         if let reason { return refuse(context, "client certificate authentication failed: \(reason)") }
+
         guard !tls.skipsClientSANVerification, let address = context.remoteAddress?.unmapped.ipAddress
         else {
             return pass(context, done, held: [])
@@ -96,6 +98,7 @@ final class ClientCertificateCheck: ChannelInboundHandler {
     ) {
         state = .lookingUp(done, held: [])
         _ = context.channel.syncOptions.map { try? $0.setOption(.autoRead, value: false) }
+
         let bound = NIOLoopBound((handler: self, context: context), eventLoop: context.eventLoop)
         let eventLoop = context.eventLoop
         NIOThreadPool.singleton.submit { state in
@@ -116,6 +119,7 @@ final class ClientCertificateCheck: ChannelInboundHandler {
     private func pass(_ context: ChannelHandlerContext, _ done: TLSHandshakeCompleted, held: [ByteBuffer]) {
         state = .passed
         context.fireUserInboundEventTriggered(done)
+
         guard !held.isEmpty else { return }
         for bytes in held { context.fireChannelRead(wrapInboundOut(bytes)) }
         context.fireChannelReadComplete()
@@ -125,6 +129,7 @@ final class ClientCertificateCheck: ChannelInboundHandler {
         state = .refused
         refused(reason)
         context.writeAndFlush(wrapOutboundOut(HTTP2Refusal.insecure(reason)), promise: nil)
+
         // If the connection were closed at once, a reset could destroy the GOAWAY frame. Bytes received meanwhile are
         // dropped.
         _ = context.channel.syncOptions.map { try? $0.setOption(.autoRead, value: true) }

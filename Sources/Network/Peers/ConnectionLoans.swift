@@ -39,6 +39,7 @@ final class ConnectionLoans: @unchecked Sendable {
             missedSince = nil
             return endLendings()
         }
+
         let since = missedSince ?? now
         missedSince = since
 
@@ -56,6 +57,7 @@ final class ConnectionLoans: @unchecked Sendable {
                     self.lendings[number] = nil
                     return
                 }
+
                 let lending = Lending(connection) { status in
                     // A member that does not support lent connections is not asked again.
                     self.lendings[number] = status.code == .unimplemented ? .some(nil) : nil
@@ -67,10 +69,11 @@ final class ConnectionLoans: @unchecked Sendable {
     }
 
     /// Periodically dials the member, to replace the borrowed connection. Passes each new connection to `use` if the
-    /// member answers a probe on it.
+    /// member responds to a probe on it.
     func redial(for link: PeerLink, use: @escaping @Sendable (PeerConnection) -> Void) {
         guard .now() >= nextRedial else { return }
         nextRedial = .now() + Self.redialInterval
+
         for url in link.urls {
             link.core.dialer.dial(link.member, at: url, on: link.eventLoop) { result in
                 guard case .success(let connection) = result else { return }

@@ -10,7 +10,7 @@ struct HeartbeatRelay {
     static let interval = TimeAmount.milliseconds(100)
 
     private var heartbeat: Message?
-    /// Nil between two messages.
+    /// When the heartbeat is repeated next; nil while no message is partly received.
     private var next: NIODeadline?
 
     mutating func received(_ messages: [Message]) {

@@ -21,6 +21,7 @@ package final class IncomingSnapshot {
         // that sync.
         options.isSyncOff = true
         options.isWritebackEager = true
+
         try Self.remove(path, files)
         let backend: LMDBBackend
         do throws(StoreError) { backend = try LMDBBackend.open(path: path, options: options) } catch {
@@ -48,6 +49,7 @@ package final class IncomingSnapshot {
         guard let restore else { throw .store(.closed) }
         let status = try restore.finish(adjusting: adjust)
         close()
+
         do throws(IOError) {
             let file = try files.open(path, .readWrite)
             try file.syncData()

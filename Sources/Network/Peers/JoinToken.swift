@@ -3,11 +3,12 @@ package import MartletTransport
 package import MartletTransportSecurity
 import MartletWire
 
-/// The permission for one server to become a member. The cluster stores no token: the server gets the member ID that its
-/// token names, so a token is used once that ID has existed.
+/// The permission for one server to become a member. The cluster stores no tokens. The server gets the member ID that
+/// its token names, so a token counts as used as soon as that ID has existed in the cluster.
 ///
-/// Format: `prefix`, then in Base64 for URLs the claims, the seal, and four bytes of their SHA-256. The claims are
-/// `TextFields`, the founding as field 2, which 0.3.0 skips, and field 3 for a store-only member.
+/// A token is `prefix`, followed in URL-safe Base64 by the claims, the CA's seal of the claims, and four bytes of the
+/// SHA-256 of both. The claims are a protobuf message: `TextFields` in field 1, the bootstrap ID in field 2 (which
+/// 0.3.0 skips), and the flag for a store-only member in field 3.
 package struct JoinToken: Sendable {
     private static let prefix = "martlet1."
     private static let sealBytes = 32
@@ -17,12 +18,12 @@ package struct JoinToken: Sendable {
     package let urls: [ServerURL]
     /// The root of the peer certificates: its DER form in Base64.
     let root: String
-    /// In seconds since 1970.
+    /// When the token expires, in seconds since 1970.
     package let expiry: Int64
     package let member: MemberID
     /// The member that is removed at the join; `.none` if the cluster grows.
     package let replaced: MemberID
-    /// The founding of the cluster's history; 0 if the token's maker did not know it, or ran 0.3.0.
+    /// The cluster's bootstrap ID; 0 if the member that issued the token did not know it, or ran 0.3.0.
     package let bootstrap: UInt64
     /// True if the new member only votes and stores.
     package let isStoreOnly: Bool
@@ -44,12 +45,13 @@ package struct JoinToken: Sendable {
             writer.bool(3, isStoreOnly)
             writer.finish()
         }
+
         let claims = texts.array + history.array
         let sealed = claims + authority.seal(of: claims)
         return prefix + String(decoding: Base64.url.encode(sealed + checksum(sealed)), as: UTF8.self)
     }
 
-    /// Returns nil for a text that is no token, or that was cut or mistyped.
+    /// Returns nil if the text is not a token, or was truncated or mistyped.
     package init?(_ text: String) {
         guard text.hasPrefix(Self.prefix), let bytes = Base64.url.decode(text.utf8.dropFirst(Self.prefix.count)),
             case let sealed = Array(bytes.dropLast(Self.checksumBytes)), bytes == sealed + Self.checksum(sealed),
@@ -57,6 +59,7 @@ package struct JoinToken: Sendable {
             fields.count > 4, let expiry = Int64(fields[0]), let member = UInt64(fields[1]),
             let replaced = UInt64(fields[2]), let urls = try? fields.dropFirst(4).map({ try ServerURL($0) })
         else { return nil }
+
         self.urls = urls
         self.expiry = expiry
         self.member = MemberID(member)
@@ -80,14 +83,14 @@ package struct JoinToken: Sendable {
         }
     }
 
-    /// Replaces every token in a text that goes to a log. A token can land in any setting by a slip in a command line.
+    /// Hides every token in a text that is logged. A mistake in a command line can put a token into any setting.
     package static func hidden(in text: String) -> String {
         var rest = text.utf8[...]
         var result: [UInt8] = []
         while let start = rest.indices.first(where: { rest[$0...].starts(with: prefix.utf8) }) {
             let body = rest[start...].dropFirst(prefix.utf8.count).prefix(while: isBodyByte)
             result += rest[..<body.startIndex]
-            // No label of a host name is that long.
+            // A host name can start with the prefix too, but its labels have at most 63 characters.
             result += body.count < 64 ? Array(body) : Array("(hidden)".utf8)
             rest = rest[body.endIndex...]
         }

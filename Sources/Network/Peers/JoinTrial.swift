@@ -5,10 +5,10 @@ import NIOPosix
 
 /// Asks a member whether it would admit a server, and can dial it. Nothing changes, and the token stays unused.
 ///
-/// The request goes to `Join`, with the `TextFields` `word`, token, name and peer URL. Releases before 0.5.0 take the
-/// first field for the token, and so answer `unreadable`.
+/// The request is a call of `Join` with four `TextFields`: `word`, the token, the name and the peer URL. Releases
+/// before 0.5.0 read the first field as the token, and therefore respond with `unreadable`.
 package struct JoinTrial: Sendable {
-    /// The code of a refusal for good, also of a real join.
+    /// The status code of a permanent refusal, both of a trial and of a real join.
     package static let refusal = RPCCode.permissionDenied
     package static let unreadable = "the request cannot be read"
     /// The time for which the member dials.
@@ -33,7 +33,8 @@ package struct JoinTrial: Sendable {
         self.init(token: token, name: fields[2], peerURL: url)
     }
 
-    /// Returns the first objection of a member. One that is down or cannot tell has none.
+    /// Returns the first reason that a member gives against the join. A member that is down, or too old to know trials,
+    /// raises no objection.
     ///
     /// - Parameters:
     ///   - rootFile: A file with the token's `rootPEM`.
@@ -42,6 +43,7 @@ package struct JoinTrial: Sendable {
         var tls = PeerTLS()
         tls.trustedCAFile = rootFile
         let request = TextFields.encode([Self.word, token.text, name, peerURL.description])
+
         var strangers: [String] = []
         var failures: [String] = []
         for url in token.urls {
@@ -56,6 +58,7 @@ package struct JoinTrial: Sendable {
                 if status.code == .unauthenticated { strangers.append("\(url): \(status.message)") }
             }
         }
+
         guard strangers.count == token.urls.count else {
             guard needsConsent, failures.count == token.urls.count else { return nil }
             return "no member has accepted the token: \(failures.joined(separator: "; "))"

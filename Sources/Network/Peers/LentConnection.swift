@@ -53,6 +53,7 @@ final class StreamSocket: ChannelInboundHandler {
         guard socketpair(AF_UNIX, type, 0, &pair) == 0 else {
             throw RPCStatus(.unavailable, "socketpair: \(String(cString: strerror(errno)))")
         }
+
         let me = NIOLoopBound(self, eventLoop: eventLoop)
         ClientBootstrap(group: eventLoop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(me.value) }
@@ -65,6 +66,7 @@ final class StreamSocket: ChannelInboundHandler {
             early.writeBytes(bytes)
             return
         }
+
         var buffer = context.channel.allocator.buffer(capacity: bytes.count)
         buffer.writeBytes(bytes)
         context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
@@ -93,6 +95,7 @@ final class StreamSocket: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
         end()
@@ -129,12 +132,14 @@ final class Lending: RPCClientStreamHandler {
         // If the connection has broken meanwhile, `ended` was already called.
         guard stream.isLive else { return }
         self.stream = stream
+
         let socket = StreamSocket(
             send: { bytes in
                 stream.send(size: bytes.count) { $0.copyMemory(from: bytes) }
                 return stream.isWritable
             },
             closed: { stream.cancel() })
+
         let listener = GRPCServer.Listener(address: .unix(path: ""), name: LentListener.name(borrower: link.member))
         do throws(RPCStatus) {
             let other = try socket.open(on: link.eventLoop)
@@ -171,6 +176,7 @@ final class Borrowing: RPCStreamHandler {
             call.fail(RPCStatus(.unavailable, "this member does not know \(member) yet"))
             return nil
         }
+
         let borrowing = Borrowing(call)
         let socket = StreamSocket(
             send: { bytes in
@@ -178,6 +184,7 @@ final class Borrowing: RPCStreamHandler {
                 return call.isWritable
             },
             closed: { call.finish() })
+
         do throws(RPCStatus) {
             let other = try socket.open(on: call.eventLoop)
             borrowing.socket = socket

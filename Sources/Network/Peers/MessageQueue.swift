@@ -19,7 +19,7 @@ struct MessageQueue {
     var isEmpty: Bool { items.isEmpty }
     var count: Int { items.count }
 
-    /// Returns whether a message carries entries. Such messages are dropped before votes, heartbeats and answers.
+    /// Returns whether a message carries entries. Such messages are dropped before votes, heartbeats and responses.
     static func isBulk(_ message: Message) -> Bool {
         message.type == .append || message.type == .propose && !message.entries.isEmpty
     }

@@ -1,12 +1,12 @@
 package import MartletPrimitives
 package import MartletTransport
 
-/// A member that has dialled this one, of any cluster, as its headers describe it. Nothing of it is checked.
+/// A member of any cluster that has dialled this one, as its headers describe it. None of these values is verified.
 package struct PeerCaller: Sendable {
     private static let urlsMax = 8
 
     package let clusterID: UInt64
-    /// 0 if the caller does not know or name it.
+    /// The bootstrap ID of the caller's cluster; 0 if the caller does not know or send it.
     package let bootstrap: UInt64
     package let member: MemberID
     /// The member that the caller expects at this address.
@@ -21,6 +21,7 @@ package struct PeerCaller: Sendable {
             let member = PeerProtocol.number(call.metadata(Header.from)),
             let called = PeerProtocol.number(call.metadata(Header.to))
         else { return nil }
+
         self.clusterID = clusterID
         bootstrap = PeerProtocol.number(call.metadata(Header.bootstrap)) ?? 0
         self.member = MemberID(member)

@@ -50,7 +50,7 @@ final class PeerCore: Sendable {
 
     var isStopping: Bool { state.withLockedValue { $0.isStopping } }
 
-    // MARK: Whose member is this?
+    // MARK: Identity
 
     func setOwnURLs(_ urls: [String]) { state.withLockedValue { $0.ownURLs = urls.joined(separator: ",") } }
 
@@ -62,8 +62,8 @@ final class PeerCore: Sendable {
         ]
     }
 
-    /// The refusal of a caller whose ID this member knows as removed. IDs come from flags, so a caller of another
-    /// founding is another member, and must not be told to stop.
+    /// Returns the refusal for a caller whose ID belongs to a removed member. IDs are derived from flags, so a caller
+    /// with another bootstrap ID is a different member, and must not be told to stop.
     func removal(of call: RPCCall) -> RPCStatus {
         let theirs: UInt64 = PeerProtocol.number(call.metadata(PeerProtocol.Header.bootstrap)) ?? 0
         let ours: UInt64 = delegate?.bootstrap ?? 0
@@ -128,14 +128,17 @@ final class PeerCore: Sendable {
 
     /// Called when another member says that this one was removed from the cluster. The delegate is told only once.
     func wasRemoved(saidBy member: MemberID) {
-        // A link outlasts its member's removal for a moment. Two members that were both forced have removed each other.
+        // A removed member's claim is ignored, because two members that both ran `--force-new-cluster` have removed
+        // each other. The link to a removed member stays open for a moment, so its claim can still arrive.
         guard self.delegate?.isRemoved(member) != true else { return }
+
         let delegate = state.withLockedValue { state -> (any PeerDelegate)? in
             if state.hasSaidRemoved { return nil }
             state.hasSaidRemoved = true
             return state.delegate
         }
         guard let delegate else { return }
+
         logger.error(
             "this member was removed from the cluster", metadata: ["said-by": "\(member)"])
         delegate.wasRemoved()

@@ -15,8 +15,8 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// Called on an event loop when a connection to `member` has opened. Messages sent earlier may be lost.
     func connected(_ member: MemberID)
 
-    /// Called on an event loop when a connection on which `member` had answered broke, probably because its process
-    /// ended. A call of `unreachable` follows.
+    /// Called on an event loop when a connection on which `member` had responded breaks, probably because its process
+    /// has exited. A call of `unreachable` follows.
     func disconnected(_ member: MemberID)
 
     /// Called on an event loop, exactly once for each `.snapshot` message given to `send`, when the snapshot was sent
@@ -42,26 +42,28 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// receives snapshots; may block. An error refuses the snapshot.
     func beginSnapshot(_ message: Message, from member: MemberID) throws -> any SnapshotSink
 
-    /// Returns the data that the server attaches to a probe of `member`, or to the answer to a probe from it. Called on
-    /// an event loop.
+    /// Returns the data that the server attaches to a probe of `member`, or to the response to its probe. Called on an
+    /// event loop.
     func probeBytes(for member: MemberID) -> Bytes
 
-    /// Called on an event loop with the data that `member` attached to its probe, or to its answer to a probe.
+    /// Called on an event loop with the data that `member` attached to its probe, or to its response to a probe.
     func probed(by member: MemberID, bytes: Bytes)
 
     /// Returns the encoded list of members for a server that wants to join the cluster. Called on an event loop.
     func membersBytes() -> Bytes
 
-    /// Answers a call that `member` has forwarded. `reply` must be called exactly once, on any thread, now or later.
+    /// Responds to a call that `member` has forwarded. `reply` must be called exactly once, on any thread, now or
+    /// later.
     func respond(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
-    /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `respond`.
+    /// Responds to a server that wants to become a member. The caller is not authenticated. `reply` is as for
+    /// `respond`.
     func respondToJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
-    /// Answers a member of any cluster that describes itself. After UNIMPLEMENTED, the caller asks for the members.
-    /// Called on an event loop.
+    /// Responds to the introduction of a member of any cluster. After UNIMPLEMENTED, the caller falls back to
+    /// `Members`. Called on an event loop.
     ///
     /// - Parameter isAnonymous: true if members are admitted by their keys, and the caller has shown no certificate.
     func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus>
@@ -70,7 +72,7 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// `membersBytes`. Called on an event loop.
     func hasMember(withKey digest: [UInt8]) -> Bool
 
-    /// The founding of this member's cluster; 0 while it is unknown. Any thread.
+    /// The bootstrap ID of this member's cluster; 0 while it is unknown. Any thread may read it.
     var bootstrap: UInt64 { get }
 
     /// True if this member has neither data nor entries, so that it cannot know who has served. Any thread.
@@ -79,14 +81,16 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// True if this member knows a leader. Any thread.
     var hasLeader: Bool { get }
 
-    /// Returns whether this member's data are a restore that was meant to end that cluster. Called on an event loop.
+    /// Returns whether this member's data comes from a restore that was meant to replace the given cluster. Called on
+    /// an event loop.
     func wasRestored(fromCluster clusterID: UInt64, bootstrap: UInt64) -> Bool
 
-    /// Called on an event loop when this member has dialled `member`, and the holder of that member's key has answered
+    /// Called on an event loop when this member has dialled `member`, and the holder of that member's key has responded
     /// that it was restored from a backup of this cluster.
     func bootstrapRestored(_ member: MemberID)
 
-    /// The answer to every call but `Members`, `Join` and `Meet`; nil to take the calls. Read on an event loop.
+    /// The error with which every call except `Members`, `Join` and `Meet` fails; nil to accept the calls. Read on an
+    /// event loop.
     var refusal: RPCStatus? { get }
 
     /// Returns the response to a member's call if its sender is shut out; nil to take the call. Called on an event

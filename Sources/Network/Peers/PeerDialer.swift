@@ -53,6 +53,7 @@ final class PeerDialer: Sendable {
                 do throws(RPCStatus) {
                     result = .success(try await connect(url, on: eventLoop, member: member))
                 } catch { result = .failure(error) }
+
                 if !Task.isCancelled {
                     eventLoop.execute { completion(result) }
                 } else if case .success(let connection) = result {
@@ -76,6 +77,7 @@ final class PeerDialer: Sendable {
             : security.dialling(host: url.host, key: keys?.key(of: member)) { error in
                 failure.withLockedValue { if $0 == nil { $0 = error } }
             }
+
         let server = NIOLockedValueBox<PeerCertificate?>(nil)
         let observed = pipeline.map { pipeline in
             PipelineSecurity(install: pipeline.install) { event in
@@ -83,6 +85,7 @@ final class PeerDialer: Sendable {
                 return pipeline.inspect(event)
             }
         }
+
         do throws(RPCStatus) {
             let channel = try await RPCChannel.connect(
                 to: url.address, from: localAddress, on: eventLoop, configuration: configuration, security: observed)

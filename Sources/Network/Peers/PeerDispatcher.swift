@@ -27,6 +27,7 @@ final class PeerDispatcher: RPCDispatcher {
             call.fail(error)
             return nil
         }
+
         switch method {
         case .messages: return MessageStream.begin(call, from: member, core: core)
         case .snapshot: return SnapshotStream(call: call, member: member, core: core, receiving: receiving)
@@ -37,24 +38,28 @@ final class PeerDispatcher: RPCDispatcher {
         }
     }
 
-    /// Answers `Members`, `Join` and `Meet`, whose callers name no member.
+    /// Responds to `Members`, `Join` and `Meet`, whose callers name no member.
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
+
         if call.method.index == PeerProtocol.Method.join.rawValue {
             guard core.keys != nil else { return call.fail(RPCStatus(.unimplemented, "the cluster takes no tokens")) }
             return delegate.respondToJoin(Bytes(copying: message)) { result in
                 call.eventLoop.execute { call.respond(result) }
             }
         }
+
         let certificate = call.connection?.peerIdentity as? PeerCertificate
         if call.method.index == PeerProtocol.Method.meet.rawValue {
             let address: String? = call.connection?.remoteAddress?.unmapped.ipAddress
             let isAnonymous: Bool = core.keys != nil && certificate == nil
             return call.respond(delegate.meet(Bytes(copying: message), from: address, isAnonymous: isAnonymous))
         }
+
         if core.keys != nil, certificate.map({ delegate.hasMember(withKey: $0.keyDigest) }) != true {
             return call.fail(RPCStatus(.permissionDenied, "the caller's key is not that of a member"))
         }
+
         var answer = FetchedMembers(
             clusterID: core.configuration.clusterID, memberID: core.configuration.memberID,
             members: delegate.membersBytes())
@@ -79,10 +84,12 @@ final class PeerDispatcher: RPCDispatcher {
             if core.keys != nil, call.connection?.peerIdentity == nil, LentListener.borrower(call.connection) == nil {
                 throw RPCStatus(.permissionDenied, "the caller has no certificate")
             }
+
             if call.method.index == PeerProtocol.Method.messages.rawValue, let caller = PeerCaller(call) {
                 delegate.called(by: caller)
             }
             if let refusal = delegate.refusal { throw refusal }
+
             let member = try checkHeaders(call, from: from)
             if delegate.isRemoved(member) { throw core.removal(of: call) }
             try checkCertificate(call, member)
@@ -91,12 +98,13 @@ final class PeerDispatcher: RPCDispatcher {
             {
                 throw refusal
             }
+
             core.noteAccepted("\(member)", address: address)
             return member
         } catch {
             if error != PeerProtocol.stopping {
-                // Start scripts take these words of etcd to mean that their own member has the wrong ID. The caller
-                // must not get them.
+                // Start scripts take etcd's words "ID mismatch" to mean that their own member has the wrong ID. The
+                // words are therefore only logged here, and not sent to the caller.
                 let isMisaddressed = error.message.hasPrefix(Self.misaddressed)
                 let reason = (isMisaddressed ? "ignored streaming request; ID mismatch: " : "") + error.message
                 core.logRefusal(from.map { "\($0)" } ?? "unknown", address: address, reason)
@@ -112,6 +120,7 @@ final class PeerDispatcher: RPCDispatcher {
         // A lent connection has no certificate. The borrower's key was checked when this member dialled it.
         guard let certificate = call.connection?.peerIdentity as? PeerCertificate else { return }
         if let keys = core.keys { return try keys.check(certificate, of: member) }
+
         let owners = core.links.values.filter { link in
             link.status.urls.contains { text in
                 guard let host = (try? ServerURL(text))?.host else { return false }
@@ -136,6 +145,7 @@ final class PeerDispatcher: RPCDispatcher {
                 .failedPrecondition,
                 "peer protocol version \(version) is not known; this member speaks \(PeerProtocol.version)")
         }
+
         guard let cluster = PeerProtocol.number(call.metadata(PeerProtocol.Header.cluster)), let from, from != 0,
             let to = PeerProtocol.number(call.metadata(PeerProtocol.Header.to))
         else { throw RPCStatus(.invalidArgument, "not a call of a member") }
@@ -150,6 +160,7 @@ final class PeerDispatcher: RPCDispatcher {
                     + "this member's is \(ours.clusterID.hex()); a member that joins is started with "
                     + "--initial-cluster-state existing and an empty data directory")
         }
+
         guard to == ours.memberID.rawValue else {
             throw RPCStatus(
                 .failedPrecondition,
@@ -198,6 +209,7 @@ final class MessageStream: RPCStreamHandler, @unchecked Sendable {
             call.fail(PeerProtocol.stopping)
             return nil
         }
+
         replaced?.end(PeerProtocol.replaced)
         stream.link?.connectNow()
         return stream
@@ -221,6 +233,7 @@ final class MessageStream: RPCStreamHandler, @unchecked Sendable {
             core.forget(self)
             return call.fail(RPCStatus(.invalidArgument, "malformed messages"))
         }
+
         (link ?? core.link(member))?.note { status in
             status.messagesReceived += UInt64(messages.count)
             status.bytesReceived += UInt64(message.count)
@@ -260,7 +273,7 @@ final class MessageStream: RPCStreamHandler, @unchecked Sendable {
     }
 }
 
-/// Answers one probe. Owner: the connection's loop.
+/// Responds to one probe. Owner: the connection's event loop.
 private final class ProbeResponse: RPCStreamHandler {
     private let call: RPCCall
     private let member: MemberID
@@ -276,6 +289,7 @@ private final class ProbeResponse: RPCStreamHandler {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
         let answer = delegate.probeBytes(for: member)
         call.reply(size: answer.count) { target in answer.withUnsafeBytes { target.copyMemory(from: $0) } }
+
         core.link(member)?.note { $0.probedAt = .now() }
         delegate.probed(by: member, bytes: Bytes(copying: message))
     }
@@ -284,7 +298,7 @@ private final class ProbeResponse: RPCStreamHandler {
     func cancelled() {}
 }
 
-/// Answers one forwarded call. Owner: the connection's loop.
+/// Responds to one forwarded call. Owner: the connection's event loop.
 private final class CallResponse: RPCStreamHandler {
     private let call: RPCCall
     private let member: MemberID
@@ -302,6 +316,7 @@ private final class CallResponse: RPCStreamHandler {
         guard !isAsked, let request = try? PeerCall(decoding: message) else {
             return call.fail(RPCStatus(.invalidArgument, "a malformed call"))
         }
+
         isAsked = true
         let call = call
         delegate.respond(method: request.method, body: request.body, from: member) { result in

@@ -29,7 +29,7 @@ final class PeerLink: @unchecked Sendable {
     struct Open {
         let connection: PeerConnection
         let stream: ClientCall
-        /// True if the member has answered a probe on this connection.
+        /// True if the member has responded to a probe on this connection.
         var hasResponded = false
         var callsPending = 0
     }
@@ -161,11 +161,13 @@ final class PeerLink: @unchecked Sendable {
         case .waiting(let timer): timer.cancel()
         case .connecting: break
         }
+
         phase = .connecting
         attempt += 1
         let attempt = attempt
         let url = urls[urlIndex % urls.count]
         note { $0.url = "\(url)" }
+
         dial(url) { result in
             guard self.attempt == attempt, case .connecting = self.phase else {
                 if case .success(let connection) = result { connection.close() }
@@ -194,6 +196,7 @@ final class PeerLink: @unchecked Sendable {
             connection.close()
             return failed(connection.reason(connection.channel.connection.unavailable))
         }
+
         phase = .open(Open(connection: connection, stream: stream))
         shared.withLockedValue { $0.reach = .open }
         drain()
@@ -213,11 +216,13 @@ final class PeerLink: @unchecked Sendable {
             failedRounds = 0
             core.delegate?.disconnected(member)
         }
+
         if PeerProtocol.saysRemoved(status) { heardRemoval(over: open.connection) }
         // Only a dialled connection proves that the member's key is at the member's address.
         if status == PeerProtocol.restored, core.keys != nil, open.connection.url != nil {
             core.delegate?.bootstrapRestored(member)
         }
+
         // The phase is changed first, because closing the connection ends the stream, which calls this method again.
         phase = .connecting
         open.connection.close()
@@ -236,6 +241,7 @@ final class PeerLink: @unchecked Sendable {
         probeTimer = nil
         attempt += 1
         if case .stopped = phase { return }
+
         let limits = core.limits
         // The URL that was dialled. `urls` may have changed since.
         let (url, wasConnected) = shared.withLockedValue { shared in
@@ -254,10 +260,12 @@ final class PeerLink: @unchecked Sendable {
                 "peer became inactive (message send to peer failed)",
                 metadata: ["peer-id": "\(name)", "error": "\(reason)"])
         }
+
         if core.reasons.shouldLog("to \(name)", reason) {
             core.logger.warning(
                 "prober detected unhealthy status",
                 metadata: ["remote-peer-id": "\(name)", "url": "\(url)", "error": "\(reason)"])
+
             // Start scripts wait for this field of etcd, with no other words in it.
             // `String.contains` would link the regular expressions, which have 1.5 MB.
             if reason.indices.contains(where: { reason[$0...].hasPrefix("cluster ID mismatch") }) {
@@ -283,6 +291,7 @@ final class PeerLink: @unchecked Sendable {
         urlIndex = 0
         loans.hastenRedial()
         note { $0.urls = urls.map(\.description) }
+
         switch phase {
         case .open(let open) where open.connection.url.map { !urls.contains($0) } ?? false:
             phase = .connecting
@@ -301,11 +310,13 @@ final class PeerLink: @unchecked Sendable {
         attempt += 1
         probeTimer?.cancel()
         probeTimer = nil
+
         shared.withLockedValue { shared in
             shared.reach = .stopped
             shared.status.isConnected = false
             shared.status.messagesDropped += UInt64(shared.queue.removeAll())
         }
+
         snapshot?.fail("the link to the member was closed")
         loans.endAll()
         switch last {
@@ -325,6 +336,7 @@ final class PeerLink: @unchecked Sendable {
     fileprivate func drain() {
         shared.withLockedValue { $0.isDrainScheduled = false }
         guard case .open(let open) = phase else { return }
+
         let bytesMax = core.limits.batchBytesMax
         while open.stream.isLive, open.stream.isWritable {
             let (batch, echo) = shared.withLockedValue { ($0.queue.takeBatch(bytesMax: bytesMax), $0.echo) }
@@ -337,6 +349,7 @@ final class PeerLink: @unchecked Sendable {
             }
             open.stream.send(size: size) { PeerProtocol.writeBatch(batch, echo: echo, to: $0) }
         }
+
         // While the stream is writable, its buffered bytes are about to reach the socket and do not count as waiting.
         let waiting = open.stream.isWritable ? 0 : open.stream.bufferedBytes
         shared.withLockedValue { $0.streamBytes = waiting }
@@ -356,7 +369,8 @@ final class PeerLink: @unchecked Sendable {
         let call = connection.channel.connection.call(
             PeerProtocol.probePath, size: bytes.count, metadata: metadata,
             fill: { target in bytes.withUnsafeBytes { target.copyMemory(from: $0) } }, completion: completion)
-        // On a slow link a probe waits behind entries. The member sends receipts for as long as those arrive.
+        // On a slow link a probe waits behind entries. The member sends pings while those arrive, so only silence times
+        // out.
         call.limitSilence(to: core.limits.probeTimeout)
     }
 
@@ -368,6 +382,7 @@ final class PeerLink: @unchecked Sendable {
             let status = isSilent ? RPCStatus(.unavailable, "no response to a probe in \(seconds) s") : result.status
             return lost(status, attempt: attempt)
         }
+
         let now = NIODeadline.now()
         let isFirst = !open.hasResponded
         open.hasResponded = true
@@ -380,6 +395,7 @@ final class PeerLink: @unchecked Sendable {
                 status.lastError = nil
             }
         }
+
         if isFirst {
             failedRounds = 0
             core.reasons.recovered("to \(name)")
@@ -390,8 +406,10 @@ final class PeerLink: @unchecked Sendable {
                 "established TCP streaming connection with remote peer",
                 metadata: ["local-member-id": "\(core.configuration.memberID)", "remote-peer-id": "\(name)"])
         }
+
         if open.connection.url == nil { loans.redial(for: self) { self.replaceBorrowed(by: $0) } }
         loans.lend(for: self, reachedAt: open.connection.url)
+
         core.delegate?.probed(by: member, bytes: Bytes(copying: result.message))
         probeTimer = eventLoop.scheduleTask(in: core.limits.probeInterval) { self.probe() }
     }
@@ -415,6 +433,7 @@ final class PeerLink: @unchecked Sendable {
             loans.hastenRedial()
             return connection.close()
         }
+
         attempt += 1
         phase = .connecting
         open.connection.close()
@@ -433,6 +452,7 @@ final class PeerLink: @unchecked Sendable {
             core.delegate?.snapshotSent(to: member, succeeded: false)
             return
         }
+
         let sending = SnapshotSending(link: self, request: request, id: random.next() | 1) { succeeded in
             self.snapshot = nil
             self.note { status in
@@ -460,6 +480,7 @@ final class PeerLink: @unchecked Sendable {
         guard open.callsPending < core.limits.callsMax else {
             return refuse(RPCStatus(.resourceExhausted, "too many calls to peer \(name)"))
         }
+
         open.callsPending += 1
         phase = .open(open)
         let attempt = attempt

@@ -17,11 +17,12 @@ extension PeerNetwork {
         guard let link = link(member) else {
             return refuse(RPCStatus(.unavailable, "peer \(member) is not known"), completion)
         }
+
         let call = PeerCall(method: method, body: body)
         link.eventLoop.execute { link.call(call, timeout: timeout, completion: completion) }
     }
 
-    /// Sends a request to another member and returns the answer, for callers that are tasks.
+    /// Sends a request to another member and returns the response, for callers that are tasks.
     package func call(
         to member: MemberID, method: UInt32, body: Bytes, timeout: TimeAmount
     ) async throws(RPCStatus) -> Bytes {
@@ -40,11 +41,12 @@ extension PeerNetwork {
         let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: PeerLimits())
         let connection = try await dialer.connect(url, on: group.next())
         defer { connection.close() }
+
         let answer = try await connection.channel.unary(PeerProtocol.joinPath, body.array, deadline: .now() + timeout)
         return answer.withUnsafeBytes { Bytes(copying: $0) }
     }
 
-    /// Returns the cluster ID and the members from the first of `urls` that answers. Throws `unreachable` with the
+    /// Returns the cluster ID and the members from the first of `urls` that responds. Throws `unreachable` with the
     /// reason for each URL.
     package static func fetchMembers(
         from urls: [ServerURL], tls: PeerTLS?, timeout: TimeAmount, group: any EventLoopGroup
@@ -53,6 +55,7 @@ extension PeerNetwork {
         var limits = PeerLimits()
         limits.connectTimeout = timeout
         let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: limits)
+
         var reasons: [String] = []
         for url in urls {
             let connection: PeerConnection
@@ -60,6 +63,7 @@ extension PeerNetwork {
                 reasons.append("\(url): \(error.message)")
                 continue
             }
+
             do {
                 let answer = try await connection.channel.unary(
                     PeerProtocol.membersPath, [], deadline: .now() + timeout)
@@ -70,13 +74,14 @@ extension PeerNetwork {
                 reasons.append("\(url): \((error as? RPCStatus).map(connection.reason) ?? "\(error)")")
             }
         }
+
         throw PeerError(
             .unreachable,
             "no peer returned its member list: \(reasons.isEmpty ? "no URL" : reasons.joined(separator: "; "))")
     }
 }
 
-/// The reason why a forwarded call has no answer.
+/// The reason why a forwarded call has failed.
 package struct PeerCallFailure: Error, Sendable {
     package let status: RPCStatus
     /// True if the call may have reached the other member. If false, it was not sent at all.
@@ -91,13 +96,13 @@ package struct PeerCallFailure: Error, Sendable {
 /// A member's description of its cluster.
 package struct FetchedMembers: Sendable, Equatable {
     package var clusterID: UInt64
-    /// The member that answered.
+    /// The member that responded.
     package var memberID: MemberID
     /// The list of members, encoded by `PeerDelegate.membersBytes()`.
     package var members: Bytes
     /// See `PeerDelegate.bootstrap`.
     package var bootstrap: UInt64 = 0
-    /// A random number of the process that answered; 0 from version 0.3.
+    /// A random number that identifies the responding process; 0 if it runs version 0.3.
     var process: UInt64 = 0
     /// See `PeerDelegate.isEmpty`. False from version 0.4 and earlier, as is `hasLeader`.
     package var isEmpty = false

@@ -4,10 +4,10 @@ package import MartletTransport
 import MartletTransportSecurity
 package import NIOCore
 
-/// What a process of any cluster has answered to `Meet`.
+/// The response of a process of any cluster to `Meet`.
 package struct MetPeer: Sendable {
     package enum Response: Sendable {
-        /// The bytes of `PeerDelegate.meet`.
+        /// The encoded introduction that `PeerDelegate.meet` has returned.
         case standing(Bytes)
         /// The process is of release 0.5 or earlier, or its member does not run yet.
         case members(FetchedMembers)
@@ -19,7 +19,7 @@ package struct MetPeer: Sendable {
 }
 
 extension PeerNetwork {
-    /// Tells the process at a URL who this member is, and returns its answer. Cancelling the task ends the call.
+    /// Introduces this member to the process at a URL, and returns its response. Cancelling the task cancels the call.
     ///
     /// - Throws: UNAUTHENTICATED if its certificate is not accepted, its refusal, or UNAVAILABLE.
     package static func meet(
@@ -31,8 +31,10 @@ extension PeerNetwork {
         limits.connectTimeout = timeout
         let security = try PeerSecurity(tls, logger: silent)
         let dialer = PeerDialer(security: security, limits: limits, localAddress: localAddress)
+
         let connection: PeerConnection = try await dialer.connect(url, on: group.next())
         defer { connection.close() }
+
         return try await withTaskCancellationHandler {
             let answer: MetPeer.Response = try await ask(over: connection.channel, standing, deadline: .now() + timeout)
             return MetPeer(answer: answer, key: connection.serverKey)
@@ -51,6 +53,8 @@ extension PeerNetwork {
             let failure: any Error = error
             guard (failure as? RPCStatus)?.code == .unimplemented else { throw failure }
         }
+
+        // A process that does not support `Meet` can still list its members.
         let answer = try await channel.unary(PeerProtocol.membersPath, [], deadline: deadline)
         return .members(try answer.withUnsafeBytes { try FetchedMembers(decoding: $0) })
     }

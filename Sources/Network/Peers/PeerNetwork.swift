@@ -11,7 +11,7 @@ package final class PeerNetwork: Sendable {
     package let configuration: PeerConfiguration
     private let core: PeerCore
     private let receiving: SnapshotReceiving
-    /// The event loop of all connections. The answer to a message then leaves without waking a second loop.
+    /// The event loop of all connections. With a single loop, the response to a message is sent without waking another.
     private let home: any EventLoop
 
     /// Creates a network that does not listen yet. `stop()` must be called in the end, even if `start()` has thrown.
@@ -28,6 +28,7 @@ package final class PeerNetwork: Sendable {
         if !security.hasCertificate, let url = configuration.listenURLs.first(where: \.isSecure) {
             throw PeerError(.configuration, "listening on \(url) needs --peer-cert-file and --peer-key-file")
         }
+
         self.configuration = configuration
         home = group.next()
         core = PeerCore(configuration: configuration, security: security, delegate: delegate, logger: logger)
@@ -50,6 +51,7 @@ package final class PeerNetwork: Sendable {
         let methods = PeerProtocol.methods(configuration.limits)
         let security = core.dialer.security.listening(
             refused: { core.logRejection($0, $1) }, distrusted: { core.delegate?.distrusted($0, reason: $1) })
+
         do {
             let server = try await GRPCServer.make(group: home, configuration: serverConfiguration) { _ in
                 PeerDispatcher(core: core, receiving: receiving, methods: methods)
@@ -59,6 +61,7 @@ package final class PeerNetwork: Sendable {
             for url in configuration.listenURLs {
                 core.logger.info("listening", metadata: ["url": "\(url)", "for": "peers"])
             }
+
             core.beginListening()
             for link in core.links.values { link.start() }
             return addresses
@@ -75,19 +78,21 @@ package final class PeerNetwork: Sendable {
         for link in links { try? await link.eventLoop.submit { link.stop() }.get() }
         await core.dialer.stop()
         await core.server.take()?.shutdown(gracePeriod: .milliseconds(500))
+
         await receiving.stop()
         await withCheckedContinuation { continuation in
             core.chunkThread.submit { _ in continuation.resume() }
         }
         try? await core.chunkThread.shutdownGracefully()
+
         // Waits for the callbacks that threads and connections have already scheduled.
         for link in links { try? await link.eventLoop.submit {}.get() }
         try? await home.submit {}.get()
         core.endStopping()
     }
 
-    /// The limit for unfinished messages and unread answers of all peers together. It is far above normal use, so that
-    /// no member is disconnected for memory.
+    /// The limit for unfinished messages and unread responses of all peers together. It is far above normal use, so
+    /// that no member is disconnected to free memory.
     private static let heldBytesMax = 1 << 30
 
     private var serverConfiguration: ServerConfiguration {
@@ -100,12 +105,14 @@ package final class PeerNetwork: Sendable {
         server.onTrouble = { trouble in
             logger.warning("cannot accept peer connections", metadata: ["reason": "\(trouble)"])
         }
+
         server.clientBytesMax = Self.heldBytesMax
         server.limits.receivedMessageBytesMax = limits.receivedBatchBytesMax
         server.limits.inboundBufferedBytesMax = limits.receivedBatchBytesMax + (16 << 20)
         server.limits.streamWindowBytes = limits.windowBytes
         server.limits.connectionWindowBytes = 4 * limits.windowBytes
         server.limits.concurrentStreamsMax = UInt32(limits.callsMax) + 64
+
         server.keepalive.minimumPingInterval = .milliseconds(500)
         server.keepalive.interval = .seconds(5)
         server.keepalive.timeout = .seconds(5)
@@ -119,6 +126,7 @@ package final class PeerNetwork: Sendable {
     /// ignored if it is in the list. May be called on any thread.
     package func setMembers(_ members: [(id: MemberID, peerURLs: [String])]) {
         core.setOwnURLs(members.first { $0.id == configuration.memberID }?.peerURLs ?? [])
+
         var wanted: [MemberID: [ServerURL]] = [:]
         for member in members where member.id != configuration.memberID {
             let urls = member.peerURLs.compactMap { text in
@@ -129,6 +137,7 @@ package final class PeerNetwork: Sendable {
             }
             if !urls.isEmpty { wanted[member.id] = urls }
         }
+
         var started: [PeerLink] = []
         var retired: [PeerLink] = []
         core.changeLinks { links in
@@ -145,6 +154,7 @@ package final class PeerNetwork: Sendable {
             }
             return retired
         }
+
         for link in retired { link.retire() }
         if core.isListening { for link in started { link.start() } }
         for stream in core.streams where wanted[stream.member] == nil { stream.checkRemoved() }
@@ -171,6 +181,7 @@ package final class PeerNetwork: Sendable {
         var encoding = SharedEncoding(encode: configuration.encode)
         var touched: [PeerLink] = []
         var unreachable: [MemberID] = []
+
         for message in messages {
             let link = links[message.to]
             if message.type == .snapshot {
@@ -181,6 +192,7 @@ package final class PeerNetwork: Sendable {
                 if !isTaken, !unreachable.contains(message.to) { unreachable.append(message.to) }
             }
         }
+
         for link in touched { link.wake() }
         guard !unreachable.isEmpty, let delegate = core.delegate else { return }
         for member in unreachable { delegate.unreachable(member) }
@@ -214,6 +226,7 @@ struct SharedEncoding {
 
     mutating func bytes(of message: Message) -> Bytes {
         if let last, Self.areEqual(last.message, message) { return last.bytes }
+
         var copy = message
         copy.to = .none
         copy.echo = 0
@@ -231,6 +244,7 @@ struct SharedEncoding {
             a.fence == b.fence,
             a.context == b.context, a.entries.count == b.entries.count
         else { return false }
+
         guard let first = a.entries.first, let last = a.entries.last else { return true }
         return first.index == b.entries[0].index && first.term == b.entries[0].term
             && last.index == b.entries[b.entries.count - 1].index && last.term == b.entries[b.entries.count - 1].term

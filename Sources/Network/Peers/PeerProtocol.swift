@@ -80,7 +80,8 @@ enum PeerProtocol {
 
     /// etcd's error text for a removed member. The refused member matches this text to learn of its removal.
     static let removedText = "the member has been permanently removed from the cluster"
-    /// The answer to a member of a cluster from which this one was restored. That member matches this text too.
+    /// The refusal for a member of the cluster from which this member was restored. The refused member matches its
+    /// text.
     static let restored = RPCStatus(
         .failedPrecondition, "cluster ID mismatch: this member was restored from a backup of the caller's cluster")
     static let replaced = RPCStatus(.aborted, "replaced by a newer stream of the same member")
@@ -95,8 +96,9 @@ enum PeerProtocol {
     /// Thrown for valid protobuf that is not a valid message of this protocol.
     struct Malformed: Error {}
 
-    /// The encoded size in bytes of a batch: `repeated bytes messages = 1; uint64 echo = 2`. `Message.echo` differs from
-    /// member to member. It stands before the messages and not in them, so that a message is encoded once for all members.
+    /// The encoded size in bytes of a batch: `repeated bytes messages = 1; uint64 echo = 2`. `Message.echo` differs for
+    /// each receiver. It precedes the messages instead of being part of them, so that a message is encoded once for all
+    /// members.
     static func batchSize(_ messages: [Bytes], echo: UInt64 = 0) -> Int {
         messages.reduce(ProtoSize.uint64(2, echo)) { $0 + ProtoSize.message(1, count: $1.count) }
     }
@@ -133,7 +135,7 @@ enum PeerProtocol {
     }
 }
 
-/// A forwarded call: `uint32 method = 1; bytes body = 2`. The answer consists of the body alone.
+/// A forwarded call: `uint32 method = 1; bytes body = 2`. The response consists of the body alone.
 struct PeerCall: WireEncodable {
     var method: UInt32
     var body: Bytes
@@ -164,7 +166,7 @@ struct PeerCall: WireEncodable {
     }
 }
 
-/// The answer of `Members`: `uint64 cluster_id = 1; uint64 member_id = 2; bytes members = 3; uint64 founding = 4;
+/// The response to `Members`: `uint64 cluster_id = 1; uint64 member_id = 2; bytes members = 3; uint64 bootstrap = 4;
 /// uint64 process = 5; bool is_empty = 6; bool has_leader = 7`.
 extension FetchedMembers: WireEncodable {
     init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {

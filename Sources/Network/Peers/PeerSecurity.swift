@@ -25,12 +25,14 @@ final class PeerSecurity: Sendable {
                     "peer certificates on disk are invalid; the old ones stay in use", metadata: ["error": "\(error)"])
             }
         }
+
         let tls = tls ?? PeerTLS()
         let dialling: TLSContextSource?
         do throws(TLSError) {
             server = if let server = tls.server { try TLSContextSource(server, report: report) } else { nil }
             dialling = if tls != PeerTLS() { try TLSContextSource(tls.client, report: report) } else { nil }
         } catch { throw PeerError(.configuration, "peer TLS: \(error.message)") }
+
         client = Mutex(dialling)
         self.tls = tls
         verifiesClients = server?.configuration.verification == .requireClientCertificate
@@ -47,6 +49,7 @@ final class PeerSecurity: Sendable {
         distrusted: @escaping @Sendable (SocketAddress?, String) -> Void
     ) -> PipelineSecurity? {
         guard let server else { return nil }
+
         let (tls, verifiesClients) = (tls, verifiesClients)
         let strangers = tls.admitsByKey ? AnonymousConnections() : nil
         return PipelineSecurity(
@@ -56,6 +59,7 @@ final class PeerSecurity: Sendable {
                     if !error.isRoutine { refused(address, error.message) }
                     if error.code == .alert || error.code == .peerCertificate { distrusted(address, error.message) }
                 }
+
                 let pipeline = channel.pipeline.syncOperations
                 try pipeline.addHandler(TLSHandler(source: server))
                 try pipeline.addHandler(TLSFailureObserver(failed))

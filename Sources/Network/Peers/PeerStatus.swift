@@ -10,7 +10,7 @@ package struct PeerStatus: Sendable {
 
     package var member: MemberID
     package var urls: [String]
-    /// True if the connection to the member is open and the member answers probes.
+    /// True if the connection to the member is open and the member responds to probes.
     package var isConnected = false
     /// When `isConnected` last changed.
     package var changedAt = NIODeadline.uptimeNanoseconds(0)

@@ -1,7 +1,8 @@
 package import MartletTransportSecurity
 
 extension PeerTLS {
-    /// Lets this member dial itself at `host`, in memory. Members with the same settings refuse what fails here.
+    /// Runs a TLS handshake of this member with itself at `host`, in memory. If it fails, members with the same
+    /// settings would refuse this one.
     package func rehearse(host: String) throws(TLSError) {
         guard var server else { throw TLSError(.configuration, "--peer-cert-file is not given") }
         (server.allowedCommonNames, server.allowedHostnames) = (allowedCommonNames, allowedHostnames)

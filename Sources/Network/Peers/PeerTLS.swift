@@ -48,6 +48,7 @@ package struct PeerTLS: Sendable, Equatable {
             let files = try SelfSigned.ensure(
                 directory: directory + "/peer", hosts: listenURLs.compactMap(\.host).filter { !$0.isEmpty },
                 validityYears: validityYears)
+
             var tls = PeerTLS()
             tls.certificateFile = files.certificateFile
             tls.keyFile = files.keyFile
@@ -59,12 +60,14 @@ package struct PeerTLS: Sendable, Equatable {
     /// The TLS configuration for accepted connections; nil without a certificate.
     var server: TLSConfiguration? {
         guard let certificateFile, let keyFile else { return nil }
+
         var server = TLSConfiguration.server(
             certificateFile: certificateFile, keyFile: keyFile, trustedCAFile: isAutomatic ? nil : trustedCAFile)
         if requiresClientCertificate, !isAutomatic { server.verification = .requireClientCertificate }
         if admitsByKey { server.verification = .optionalClientCertificate }
         server.applicationProtocols = ["h2"]
         restrict(&server)
+
         // `ClientCertificateCheck` checks the names after the handshake, so that the client can be told the reason of a
         // refusal.
         server.allowedCommonNames = []

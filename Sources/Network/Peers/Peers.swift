@@ -38,7 +38,7 @@ package struct PeerLimits: Sendable {
     /// The maximum size of the encoded messages that wait for one member. Appends beyond the limit are dropped, and the
     /// delegate is told that the member is unreachable. An empty queue takes a message of any size.
     package var queuedBytesMax = 48 << 20
-    /// Additional bytes for messages other than appends (votes, heartbeats, answers), so that appends cannot displace
+    /// Additional bytes for messages other than appends (votes, heartbeats, responses), so that appends cannot displace
     /// them. Messages beyond this limit are dropped too.
     package var controlBytesMax = 1 << 20
     /// The maximum number of messages other than appends that are kept for an unreachable member. The oldest is dropped
@@ -52,7 +52,7 @@ package struct PeerLimits: Sendable {
     /// The maximum size of a received batch. A stream with a larger one is refused. All members must have the same
     /// limit.
     package var receivedBatchBytesMax = (64 << 20) + (1 << 20)
-    /// The maximum size of a forwarded call's request or answer.
+    /// The maximum size of a forwarded call's request or response.
     package var callBytesMax = 8 << 20
     /// The maximum number of pending forwarded calls to one member. Further calls fail with RESOURCE_EXHAUSTED.
     package var callsMax = 4096
@@ -129,9 +129,9 @@ package struct PeerError: Error, Sendable, Equatable, CustomStringConvertible {
         case configuration
         /// An address cannot be listened on.
         case listen
-        /// None of the URLs answered.
+        /// No member responded at any of the URLs.
         case unreachable
-        /// A member's answer does not follow the protocol.
+        /// A member's response does not follow the protocol.
         case malformed
     }
 

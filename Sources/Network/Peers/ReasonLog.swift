@@ -29,6 +29,7 @@ struct ReasonLog: Sendable {
                 state.peers.append(peer)
                 if state.peers.count > Self.peersMax { state.reasons[state.peers.removeFirst()] = nil }
             }
+
             if now >= state.periodEnd {
                 state.periodEnd = now + Self.period
                 state.lines = 0

@@ -87,18 +87,21 @@ final class SnapshotReceiving: @unchecked Sendable {
                 drop(RPCStatus(.aborted, "the sender no longer has the missing bytes"))
                 return stream.fail(RPCStatus(.aborted, "bytes \(current.consumed)..<\(offset) are missing"))
             }
+
             current.stream = stream
             session = current
             stream.accepted(consumed: current.consumed)
             if current.isFinished { stream.finished(consumed: current.consumed) }
             return
         }
+
         // Checked first: if the sender missed the final confirmation of a snapshot, it tries to continue that snapshot
         // and must be told that it is not needed.
         if let delegate = core.delegate, !core.isStopping, !delegate.needsSnapshot(message, from: stream.member) {
             log(.info, "an offered snapshot is not needed", stream.member, message, [:])
             return stream.finished(consumed: offset)
         }
+
         if let current = session, !current.isFinished, !isSuperseded(current, by: stream, message) {
             return stream.fail(
                 RPCStatus(
@@ -108,6 +111,7 @@ final class SnapshotReceiving: @unchecked Sendable {
         guard offset == 0 else {
             return stream.fail(RPCStatus(.aborted, "the snapshot to be continued is unknown"))
         }
+
         drop(PeerProtocol.replaced)
         do {
             guard let delegate = core.delegate, !core.isStopping else { throw PeerProtocol.stopping }
@@ -133,9 +137,11 @@ final class SnapshotReceiving: @unchecked Sendable {
         guard let session, offset == session.consumed else {
             return failed(RPCStatus(.internal, "received bytes at offset \(offset), which are not the next ones"))
         }
+
         do {
             try sink.append(bytes)
         } catch { return failed(RPCStatus(.dataLoss, "\(error)")) }
+
         let consumed = session.consumed + UInt64(bytes.count)
         self.session?.consumed = consumed
         core.link(stream.member)?.note { $0.bytesReceived += UInt64(bytes.count) }
@@ -147,8 +153,10 @@ final class SnapshotReceiving: @unchecked Sendable {
         guard offset == session.consumed else {
             return failed(RPCStatus(.dataLoss, "the snapshot ends at \(offset), but \(session.consumed) bytes came"))
         }
+
         do { try sink.finish() } catch { return failed(RPCStatus(.dataLoss, "\(error)")) }
         self.session?.sink = nil
+
         core.link(stream.member)?.note { $0.snapshotsReceived += 1 }
         log(
             .info, "received and saved database snapshot", stream.member, session.message,
@@ -166,6 +174,7 @@ final class SnapshotReceiving: @unchecked Sendable {
         guard session?.stream === stream else { return }
         session?.stream = nil
         session?.detachments += 1
+
         guard let id = session?.id, let detachments = session?.detachments else { return }
         timers.scheduleTask(in: core.limits.snapshotKeepTime) {
             self.thread.submit { _ in
@@ -241,6 +250,7 @@ final class SnapshotStream: RPCStreamHandler, @unchecked Sendable {
                 var message = try part.message.withUnsafeBytes { try core.configuration.decode($0) }
                 message.to = core.configuration.memberID
                 guard message.type == .snapshot, part.id != 0 else { throw PeerProtocol.Malformed() }
+
                 // Nothing more is read until the receiving thread has accepted the snapshot.
                 pause()
                 receiving.begin(self, id: part.id, offset: part.offset, message: message)

@@ -55,6 +55,7 @@ final class SnapshotSending: @unchecked Sendable {
 
     /// Chunks that are produced and not yet acknowledged, in order.
     private var chunks: Deque<Chunk> = []
+    /// The offsets up to which the snapshot's bytes are acknowledged, produced and sent.
     private var acknowledged: UInt64 = 0
     private var produced: UInt64 = 0
     private var sent: UInt64 = 0
@@ -69,10 +70,11 @@ final class SnapshotSending: @unchecked Sendable {
     /// The numbers of chunks produced with and without compression.
     private var compressedChunks = 0
     private var storedChunks = 0
-    /// When the first connection failed since the receiver last answered; nil if none has failed since.
+    /// When the first connection failed since the receiver last responded; nil if none has failed since.
     private var brokenSince: NIODeadline?
     /// The earliest time at which the bandwidth limit allows the next part.
     private var nextPartAt = NIODeadline.uptimeNanoseconds(0)
+    /// True while a timer waits for `nextPartAt`.
     private var isPaced = false
 
     /// `completion` is called once, on the link's event loop, with true if the receiver has the snapshot.
@@ -94,6 +96,7 @@ final class SnapshotSending: @unchecked Sendable {
         watchdog = eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
             self.checkProgress()
         }
+
         let eventLoop = eventLoop
         core.chunkThread.submit { state in
             let result: Result<Message, any Error>
@@ -144,6 +147,7 @@ final class SnapshotSending: @unchecked Sendable {
         let handler = SnapshotSendingStream(sending: self, attempt: attempt)
         phase = .greeting
         progressAt = .now()
+
         let stream = connection.channel.connection.stream(
             PeerProtocol.snapshotPath, metadata: link.metadata, handler: handler)
         guard stream.isLive else {
@@ -151,6 +155,7 @@ final class SnapshotSending: @unchecked Sendable {
                 connection.reason(RPCStatus(.unavailable, "the connection closed right after it opened")))
         }
         self.stream = stream
+
         var part = SnapshotPart()
         part.id = id
         part.offset = acknowledged
@@ -166,6 +171,7 @@ final class SnapshotSending: @unchecked Sendable {
         let since = brokenSince ?? now
         brokenSince = since
         guard now - since < limits.snapshotResumeTime else { return fail(reason) }
+
         phase = .dialling
         urlIndex += 1
         failedAttempts += 1
@@ -184,10 +190,11 @@ final class SnapshotSending: @unchecked Sendable {
         last?.close()
     }
 
-    // MARK: Answers of the receiver
+    // MARK: Responses of the receiver
 
     fileprivate func received(_ bytes: UnsafeRawBufferPointer, attempt: Int) {
         guard attempt == self.attempt, let answer = try? SnapshotAcknowledgement(decoding: bytes) else { return }
+
         switch phase {
         case .greeting where answer.isDone && answer.consumed == acknowledged && !(isWhole && acknowledged == produced):
             // The receiver already has this state. Nothing more is sent, and the receiver ends the stream.
@@ -207,6 +214,7 @@ final class SnapshotSending: @unchecked Sendable {
             }
         case .opening, .dialling, .done: return
         }
+
         brokenSince = nil
         failedAttempts = 0
         release(through: answer.consumed)
@@ -222,6 +230,7 @@ final class SnapshotSending: @unchecked Sendable {
             }
             return end(succeeded: true)
         }
+
         let reason = connection?.reason(status) ?? status.message
         if PeerProtocol.saysRemoved(status) { link.heardRemoval(over: connection) }
         if status.code == .unavailable { broken(reason) } else { fail(reason) }
@@ -237,8 +246,10 @@ final class SnapshotSending: @unchecked Sendable {
 
     // MARK: Sending
 
+    /// Sends as many produced bytes as the stream and the bandwidth limit allow, and finally the end of the snapshot.
     fileprivate func pump() {
         guard case .streaming = phase, let stream else { return }
+
         while sent < produced, stream.isLive, stream.isWritable {
             if isPaced || mustPace() { return }
             guard let part = nextPart() else { return }
@@ -248,6 +259,7 @@ final class SnapshotSending: @unchecked Sendable {
             progressAt = .now()
             link.note { $0.bytesSent += UInt64(part.data.count) }
         }
+
         guard isWhole, sent == produced, !endSent, stream.isLive else { return }
         endSent = true
         var part = SnapshotPart()
@@ -263,6 +275,7 @@ final class SnapshotSending: @unchecked Sendable {
         guard let chunk = chunks.first(where: { $0.end > sent }) else { return nil }
         let start = Int(sent - chunk.offset)
         let count = min(PeerProtocol.snapshotDataBytesMax, chunk.bytes.count - start)
+
         var part = SnapshotPart()
         part.offset = sent
         if count == chunk.bytes.count {
@@ -304,6 +317,7 @@ final class SnapshotSending: @unchecked Sendable {
         case .done, .opening: return
         case .dialling, .greeting, .streaming, .finishing: break
         }
+
         isProducing = true
         let compressing = compression.decide(waitingBytes: Int(produced - sent) + (stream?.bufferedBytes ?? 0))
         let (eventLoop, source) = (eventLoop, source)
@@ -320,6 +334,7 @@ final class SnapshotSending: @unchecked Sendable {
     private func produced(_ result: Result<Bytes?, any Error>, _ compressing: Bool) {
         isProducing = false
         if case .done = phase { return releaseSource() }
+
         switch result {
         case .failure(let error): return fail("reading the image: \(error)")
         case .success(nil):
@@ -330,6 +345,7 @@ final class SnapshotSending: @unchecked Sendable {
             chunks.append(Chunk(offset: produced, bytes: bytes))
             produced += UInt64(bytes.count)
         }
+
         pump()
         produce()
     }
@@ -379,12 +395,15 @@ final class SnapshotSending: @unchecked Sendable {
     }
 
     private func end(succeeded: Bool) {
+        // While the chunk thread opens or reads the source, the callback of that work releases it.
         if case .opening = phase {} else if !isProducing { releaseSource() }
+
         phase = .done
         watchdog?.cancel()
         watchdog = nil
         chunks = []
         closeConnection()
+
         if succeeded {
             core.logger.info(
                 isNotNeeded ? "a snapshot is not needed" : "sent database snapshot",

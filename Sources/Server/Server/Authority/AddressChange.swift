@@ -8,8 +8,8 @@ import NIOPosix
 /// Decides whether a member may record the peer URLs of its flags in place of the recorded ones. It asks the other
 /// members to dial both.
 ///
-/// The request has the URLs as `TextFields`. The answer has a field for each: empty if the caller's key answers there,
-/// and otherwise the reason.
+/// The request lists the URLs as `TextFields`. The response has one field for each URL. The field is empty if the
+/// process at that URL has the caller's key, and otherwise contains the reason for the failure.
 struct AddressChange {
     enum Verdict: Equatable {
         case record
@@ -22,7 +22,8 @@ struct AddressChange {
     let recorded: [String]
     let given: [String]
 
-    /// - Parameter recorded: those that are only another spelling of a given URL are left out.
+    /// - Parameter recorded: the URLs that the cluster records. A URL that is only another spelling of a given one is
+    ///   left out.
     init(recorded: [String], given: [String]) {
         self.recorded = recorded.filter { !Self.isAmong(given, $0) }
         self.given = given
@@ -33,9 +34,9 @@ struct AddressChange {
         urls.contains((try? ServerURL(url))?.description ?? url)
     }
 
-    /// The URLs to record. No two members may have the same text, so two that have received each other's addresses
-    /// would wait for each other for ever. A URL that another member still holds is therefore written with a zero before
-    /// its port, until that member has moved on. Every release dials it like the plain one.
+    /// Returns the URLs to record. No two members may record the same text, so two members that have swapped addresses
+    /// would wait for each other for ever. A URL that another member still holds is therefore written with a zero
+    /// before its port, until that member has changed its URL. Every release dials both spellings alike.
     func urlsToRecord(by own: MemberID, _ table: MemberTable) -> [String] {
         let taken: [String] = table.members.filter { $0.id != own }.flatMap(\.peerURLs)
         return given.map { taken.contains($0) ? Self.interimSpelling(of: $0) : $0 }
@@ -48,7 +49,9 @@ struct AddressChange {
 
     var request: Bytes { TextFields.encode(recorded + given) }
 
-    /// - Parameter answers: those of the other members that have answered.
+    /// Allows the change if no old URL leads to this member's key, every new URL does, and a majority has checked that.
+    ///
+    /// - Parameter answers: the result of each dial, for each member that has responded.
     func verdict(_ answers: [(member: ClusterMember, failures: [String])], own: MemberID, _ table: MemberTable)
         -> Verdict
     {
@@ -62,6 +65,7 @@ struct AddressChange {
                 return .keep(reason: "member \(member.id) cannot connect to \(url): \(failure)")
             }
         }
+
         let agreeing = table.voters.count { id in id == own || answers.contains { $0.member.id == id } }
         guard !answers.isEmpty, agreeing > table.voters.count / 2 else {
             return .keep(reason: "too few members have tried the new address")
@@ -69,7 +73,7 @@ struct AddressChange {
         return .record
     }
 
-    /// The other member's side: dials each URL of the request, and looks for the caller's key there.
+    /// Handles another member's request: dials each URL, and checks that the process there has the caller's key.
     static func respond(
         _ body: Bytes, from caller: ClusterMember?, _ pki: MemberPKI,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
@@ -77,6 +81,7 @@ struct AddressChange {
         guard let key = caller?.key, let texts = TextFields.decode(body), texts.count <= urlsMax,
             let urls = try? texts.map({ try ServerURL($0) })
         else { return reply(.failure(RPCStatus(.invalidArgument, "the request cannot be read"))) }
+
         let dials = urls.map { url in
             Task {
                 var tls = PeerTLS()
@@ -85,6 +90,7 @@ struct AddressChange {
                 return await PeerNetwork.failure(dialling: url, key: key, tls: tls, group: group)
             }
         }
+
         Task {
             var failures: [String] = []
             for dial in dials { failures.append(await dial.value.map { $0.nonEmpty ?? "no reason given" } ?? "") }

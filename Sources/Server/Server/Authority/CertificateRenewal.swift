@@ -7,10 +7,11 @@ import MartletTransport
 import MartletTransportSecurity
 import NIOCore
 
-/// Makes a voter's certificates and the administrator's. It makes one again if it is damaged, lacks a host, or has less
-/// than half a year left. TLS reloads the changed files. Owner: the task of the start, then a task of its own.
+/// Issues the certificates of a voter and of the administrator. It reissues a certificate that is damaged, lacks a
+/// host, or expires within half a year. TLS reloads the changed files. Owner: the task that starts the member, and then
+/// a task of its own.
 struct CertificateRenewal: Sendable {
-    /// The common name of members' certificates. It decides nothing.
+    /// The common name of the members' certificates. It grants no rights.
     static let memberName = "Martlet member"
 
     /// The wall clock is polled because it can jump, and a timer would not notice that.
@@ -28,6 +29,7 @@ struct CertificateRenewal: Sendable {
         self.pki = pki
         self.logger = logger
         peerHosts = MemberPKI.hosts(of: configuration.initialAdvertisePeerURLs)
+
         let urls =
             configuration.advertiseClientURLs + configuration.listenClientURLs + configuration.listenClientHTTPURLs
             + configuration.listenMetricsURLs
@@ -35,21 +37,22 @@ struct CertificateRenewal: Sendable {
         serverHosts = Set(MemberPKI.hosts(of: urls) + others).sorted()
     }
 
-    /// Makes the files that the member can make, and returns whether it can serve with those that it has then.
+    /// Issues the certificates that the member can issue itself, and returns whether it can then serve.
     func prepare() throws -> AuthorityFacts.Certificates {
         check()
-        // With its present certificates the member can serve, and fetch a sound key of the CA.
+        // Valid certificates are enough to serve. If the CA's key is damaged, the member fetches it from a peer later.
         guard let file = pki.firstUnusableCertificate(key: try KeyFile.publicKey(pki.key)) else { return .usable }
         guard let fault = pki.faults.current, (try? pki.authority(of: .peer)) != nil else { return .lost(file: file) }
         return .unmade(file: file, fault: fault)
     }
 
-    /// Checks and renews until the process ends. A learner begins when it has the CA's key.
+    /// Checks and renews the certificates until the process exits. A learner skips this until it has the CA's key.
     func start() {
         Task {
             var due = Int64.min
             var nextCheck = NIODeadline.now()
             var hadKey = false
+
             while true {
                 try? await Task.pause(for: Self.interval)
                 let hasKey = MemberPKI.exists(pki.authorityKey)
@@ -62,10 +65,12 @@ struct CertificateRenewal: Sendable {
         }
     }
 
-    /// Renews if the CA's key is here, and notes a failure. Returns the time of the next renewal.
+    /// Renews the certificates if this member has the CA's key, and records a failure. Returns the time of the next
+    /// renewal, in seconds since 1970.
     @discardableResult
     private func check() -> Int64 {
         guard MemberPKI.exists(pki.authorityKey) else { return .max }
+
         do {
             let due = try run()
             pki.faults.set(nil)
@@ -85,22 +90,26 @@ struct CertificateRenewal: Sendable {
         let peerAuthority = try pki.authority(of: .peer)
         let root = try PeerCertificate(pem: authority.certificatePEM)
         let peerRoot = try PeerCertificate(pem: peerAuthority.certificatePEM)
+
         let key = try KeyFile.publicKey(pki.key)
         let server = try renew(.server, pki.serverCertificate, under: root, hosts: serverHosts, key: key)
         let peer = try renew(.peer, pki.peerCertificate, under: peerRoot, hosts: peerHosts, key: key)
+
         try SystemFileSystem().createDirectoryAndParents(pki.administratorDirectory)
         let client = try renew(
             .client, pki.administratorCertificate, under: root, hosts: [],
             key: try pki.renewKeyIfDamaged(pki.administratorKey, logger))
+
         try keep(root, in: pki.root, otherwise: authority.certificatePEM)
         try keep(peerRoot, in: pki.peerRoot, otherwise: peerAuthority.certificatePEM)
         // This file comes last, so that scripts can wait for it.
         try keep(root, in: pki.administratorRoot, otherwise: try SecretFile.read(pki.root))
+
         return min(server, peer, client) - Self.marginSeconds
     }
 
-    /// Returns the end of the certificate that the file has afterwards. A new certificate has all hosts of the old one,
-    /// and does not end earlier.
+    /// Renews one certificate if needed, and returns when the certificate in the file expires. A new certificate has
+    /// all hosts of the old one, and does not expire earlier.
     private func renew(
         _ role: MemberPKI.Role, _ path: String, under root: PeerCertificate, hosts: [String], key: [UInt8]
     ) throws -> Int64 {
@@ -108,6 +117,7 @@ struct CertificateRenewal: Sendable {
         if let old, old.publicKey == key, old.names(all: hosts), old.notAfter - Self.marginSeconds > MemberPKI.now {
             return old.notAfter
         }
+
         // The other members may still dial an earlier host.
         let all = Set(hosts + (old?.dnsNames ?? []) + (old?.addresses ?? [])).sorted()
         let issued = try pki.sign(
@@ -118,7 +128,7 @@ struct CertificateRenewal: Sendable {
         return issued.certificate.notAfter
     }
 
-    /// Writes `content` unless the file has a sound root with the name and the key of `root`.
+    /// Writes `content` unless the file contains a valid root certificate with the name and the key of `root`.
     private func keep(_ root: PeerCertificate, in path: String, otherwise content: [UInt8]) throws {
         guard MemberPKI.certificate(in: path, signedBy: root)?.publicKey != root.publicKey else { return }
         try write(content, to: path, wasSound: false)
@@ -127,6 +137,7 @@ struct CertificateRenewal: Sendable {
     private func write(_ content: [UInt8], to path: String, wasSound: Bool) throws {
         let existed = MemberPKI.exists(path)
         try pki.write(content, to: path)
+
         guard existed, !wasSound else { return }
         logger.warning("replaced a certificate that is damaged or of another CA", metadata: ["file": "\(path)"])
     }

@@ -11,14 +11,15 @@ import NIOCore
 /// A voter's side of a join: checks the token, adds the caller as a learner, and signs its key. `JoinPlan` makes the
 /// decisions.
 ///
-/// The request has the `TextFields` token, name, public key, peer URLs, hosts for clients and, after 0.3.0,
-/// `removesPredecessor` and perhaps `inContainer`. The answer has the root for clients, the server certificate, the peer
-/// certificate and, for a store-only member, the `FollowedSettings`. A `JoinTrial` has an empty answer. Owner: the event
-/// loop.
+/// The request consists of these `TextFields`: the token, the name, the public key, the peer URLs and the hosts for
+/// clients. Releases after 0.3.0 add `removesPredecessor`, and optionally `inContainer`.
+///
+/// The response contains the root certificate for clients, the server certificate, the peer certificate and, for a
+/// store-only member, the `FollowedSettings`. The response to a `JoinTrial` is empty. Owner: the event loop.
 struct JoinService {
     typealias Reply = (Result<Bytes, RPCStatus>) -> Void
 
-    /// The code of a refusal for good. After any other, the caller asks again.
+    /// The status code of a permanent refusal. After any other error, the caller retries.
     static let refusal = JoinTrial.refusal
     /// The field by which a caller promises to remove the member that it replaces, once it votes.
     static let removesPredecessor = "removes-predecessor"
@@ -31,7 +32,8 @@ struct JoinService {
         let member: ClusterMember
         let answer: Bytes
         let removesPredecessor: Bool
-        /// Judged once, so that the token cannot end between a removal and the addition.
+        /// See `JoinPlan.expiry`. It is computed once, so that the token cannot expire between a removal and the
+        /// addition.
         let expiry: String?
     }
 
@@ -55,17 +57,21 @@ struct JoinService {
     private func respond(_ trial: JoinTrial, then reply: @escaping Reply) throws(RPCStatus) {
         let (token, url) = (trial.token, trial.peerURL)
         try checkSeal(of: token, advice: "run `martletctl invite`")
+
         var member = ClusterMember(id: token.member, name: trial.name, peerURLs: [url.description], isLearner: true)
-        // No member has this key.
+        // A trial carries no key. The token stands in for it, because it equals no member's key.
         member.key = Array(token.text.utf8)
         if token.isStoreOnly { member.role = .storeOnlyHost }
         let candidate = Candidate(
             token: token, member: member, answer: Bytes(), removesPredecessor: true, expiry: Self.expiry(of: token))
+
         requests.linearize { [eventLoop] error in
             if let error { return reply(.failure(RPCStatus(error))) }
+
             var plan = plan(for: candidate)
             plan.advice = ": make a new one with `martletctl invite`"
             if case .refuse(let reason) = plan.next() { return reply(.failure(RPCStatus(Self.refusal, reason))) }
+
             let dial: EventLoopFuture<Void> = eventLoop.makeFutureWithTask {
                 try await OutgoingChannel.connect(to: url.address, on: eventLoop, timeout: JoinTrial.dialTime) { _ in }
                     .close(promise: nil)
@@ -89,21 +95,25 @@ struct JoinService {
         token.isExpired ? token.expiryText(clock: "the clock of the member that answers") : nil
     }
 
-    /// Checks the token's seal, and makes the certificates. They are handed out only to a member.
+    /// Checks the token's seal, and issues the certificates. The caller receives them only after it has become a
+    /// member.
     private func candidate(_ body: Bytes) throws(RPCStatus) -> Candidate {
         guard let fields = TextFields.decode(body), fields.count >= 5, let token = JoinToken(fields[0]),
             let key = Base64.standard.decode(fields[2].utf8), let urls = try? ServerURL.list(fields[3]), !urls.isEmpty
         else { throw RPCStatus(Self.refusal, JoinTrial.unreadable) }
         guard let root = try? SecretFile.read(pki.root) else { throw Self.withoutKey }
         try checkSeal(of: token, advice: "run `martletctl token create`")
+
         do throws(TLSError) {
             let (name, hosts) = (CertificateRenewal.memberName, fields[4].split(separator: ",").map(String.init))
             let end = pki.memberCertificateEnd
             let server = try pki.sign(.server, name: name, hosts: hosts, publicKey: key, until: end)
             let peer = try pki.sign(.peer, name: name, hosts: MemberPKI.hosts(of: urls), publicKey: key, until: end)
+
             var member = ClusterMember(
                 id: token.member, name: fields[1], peerURLs: urls.map(\.description).sorted(), isLearner: true)
             member.key = peer.certificate.keyDigest
+
             var files = [root, server.certificatePEM, peer.certificatePEM].map { String(decoding: $0, as: UTF8.self) }
             if token.isStoreOnly {
                 member.role = fields.dropFirst(5).contains(Self.inContainer) ? .storeOnlyContainer : .storeOnlyHost
@@ -116,7 +126,7 @@ struct JoinService {
         } catch { throw RPCStatus(Self.refusal, error.message) }
     }
 
-    /// Makes one change of the membership after the other, each after a fresh look at the members.
+    /// Makes one membership change after the other, and reads the current members before each.
     @inline(never)  // The optimiser would unroll the recursion.
     private func goOn(_ candidate: Candidate, then reply: @escaping Reply) {
         let new = candidate.member
@@ -125,6 +135,7 @@ struct JoinService {
                 if case .failure = result { reply(result) } else { goOn(candidate, then: reply) }
             }
         }
+
         requests.linearize { error in
             if let error { return reply(.failure(RPCStatus(error))) }
             switch plan(for: candidate).next() {

@@ -8,8 +8,8 @@ import MartletTransportSecurity
 import NIOCore
 import NIOPosix
 
-/// A server's side of a join: shows the token to the members until one has added it, and stores the certificates.
-/// `JoinService` is the other side, and describes the messages.
+/// The joining server's side of a join. It presents the token to the members until one has added it, and stores the
+/// certificates. `JoinService` is the other side, and describes the messages.
 final class Joining {
     private static let pause = Duration.milliseconds(500)
     /// Longer than the requests that a member makes for a join.
@@ -32,7 +32,7 @@ final class Joining {
 
     private var pki: MemberPKI { renewal.pki }
 
-    /// Carries out `AuthorityStep.showToken`.
+    /// Runs `AuthorityStep.showToken`.
     ///
     /// - Throws: if a file cannot be read or written.
     func run(isPatient: Bool) async throws -> AuthorityFacts.Response {
@@ -41,6 +41,7 @@ final class Joining {
         try pki.write(token.rootPEM, to: pinned)
         defer { unlink(pinned) }
         tls.trustedCAFile = pinned
+
         do { try await join(publicKey: try KeyFile.publicKey(pki.key), tls, isPatient: isPatient) } catch {
             guard let failure = error as? Failure else { throw error }
             return failure.answer
@@ -56,32 +57,36 @@ final class Joining {
                 "the member at \(url) cannot connect to this one at localhost: give --initial-advertise-peer-urls "
                     + "and --listen-peer-urls, as `martletctl token create --print-join-command` shows")
         }
+
         var request = [
             token.text, configuration.name, TextFields.text(publicKey),
             configuration.initialAdvertisePeerURLs.map(\.description).joined(separator: ","),
             renewal.serverHosts.joined(separator: ","), JoinService.removesPredecessor,
         ]
         if configuration.isInContainer { request.append(JoinService.inContainer) }
+
         let (url, answer) = try await ask(TextFields.encode(request), tls, isPatient: isPatient)
         guard let files = TextFields.decode(answer), files.count >= 3 else {
             throw refusal("the response of \(url) cannot be read")
         }
+
         if token.replaced == .none {
             unlink(pki.replacedFile)
         } else {
             try pki.write(Array("\(token.replaced)".utf8), to: pki.replacedFile)
         }
         if files.count > 3 { try FollowedSettings(text: files[3]).save(in: pki) }
-        // The member that has answered knows the new one already.
+        // The start must query the member that has responded, because that member already knows the new one.
         try pki.write(peers: url.description)
         try pki.write(token.rootPEM, to: pki.peerRoot)
         for (text, path) in zip(files, [pki.root, pki.serverCertificate, pki.peerCertificate]) {
             try pki.write(Array(text.utf8), to: path)
         }
+
         logger.info("joined the cluster", metadata: ["member-id": "\(token.member)", "through": "\(url)"])
     }
 
-    /// Asks until a member agrees or refuses for good.
+    /// Sends the request to each member in turn, until one accepts it or refuses it permanently.
     ///
     /// - Parameter isPatient: false to ask each member only once.
     private func ask(_ request: Bytes, _ tls: PeerTLS, isPatient: Bool) async throws -> (ServerURL, Bytes) {
@@ -102,6 +107,7 @@ final class Joining {
                     failures.append(RPCStatus(status.code, "\(url): \(status.message)"))
                 }
             }
+
             let reasons = failures.map(\.message).joined(separator: "; ")
             if failures.allSatisfy({ $0.code == .unauthenticated }) {
                 throw refusal("the token is not for the cluster that responds, or a clock is wrong: \(reasons)")
@@ -110,6 +116,7 @@ final class Joining {
                 throw refusal("\(token.expiryText(clock: "this machine's clock")): \(reasons)")
             }
             guard isPatient else { throw Failure(answer: .unanswered(reasons)) }
+
             if reasons != logged {
                 let advice =
                     "if this persists, run `martletctl doctor` at another member. If the members' addresses have "

@@ -9,8 +9,8 @@ import MartletSystemIO
 import MartletTransport
 import MartletTransportSecurity
 
-/// Carries out the first steps of `StartPlan` for a member whose cluster has join tokens: it founds the CA or joins, and
-/// renews certificates. It decides nothing. Owner: the task of the start.
+/// Runs the first steps of `StartPlan` for a member whose cluster has join tokens: it creates the CA or joins the
+/// cluster, and renews the certificates. It decides nothing. Owner: the task that starts the member.
 struct ManagedStart {
     private let given: ServerConfiguration
     private let logger: Logger
@@ -21,9 +21,11 @@ struct ManagedStart {
     /// Returns the settings with which the member starts. The caller holds the lock of the data directory.
     static func prepare(_ given: ServerConfiguration, logger: Logger) async throws -> ServerConfiguration {
         guard let pki = given.pki else { return given }
+
         try AddressCheck.run(given)
         for step in try given.directory.settle() { logger.warning("\(step)") }
         if given.isInContainer { try await ContainerStart(configuration: given, logger: logger).makeRoomForNewCode() }
+
         var start = ManagedStart(given, pki, logger)
         return try await start.run()
     }
@@ -50,7 +52,7 @@ struct ManagedStart {
         throw StartError(StartRefusal(.noProgress, member: nil).text(given.remedies))
     }
 
-    // MARK: The look
+    // MARK: Facts
 
     private mutating func inspect() throws {
         facts.name = given.name
@@ -61,15 +63,18 @@ struct ManagedStart {
             case .martlet, .earlierMartlet: .martlet
             case .etcd: .etcd
             }
+
         facts.keyFault = nil
         do throws(TLSError) { _ = try KeyFile.publicKey(pki.key) } catch { facts.keyFault = error.message }
         facts.hasCertificate = MemberPKI.exists(pki.peerCertificate)
         facts.isAddressCertified =
             (try? PeerCertificate(file: pki.peerCertificate))?.names(all: renewal.peerHosts) == true
         facts.hasAuthorityKey = MemberPKI.exists(pki.authorityKey)
+
         facts.peers = pki.peersState
         facts.administratorDirectory = administratorDirectory
         facts.token = try token
+
         // An enrolled member's store is opened later, by code that can repair it.
         let stored: StoredMembers? = facts.isEnrolled ? nil : StoredMembers(given.directory)
         facts.stored = stored.map { Membership(clusterID: 0, memberID: $0.ownID, members: $0.all) }
@@ -103,6 +108,7 @@ struct ManagedStart {
     private mutating func makeAuthority() throws {
         try KeyFile.ensure(pki.authorityKey)
         pki.isNew = true
+
         let isEmpty: Bool = facts.content == .nothing
         logger.log(
             level: isEmpty ? .info : .warning,
@@ -116,6 +122,7 @@ struct ManagedStart {
         guard let token = given.joinToken else { invariantFailed("the plan shows a token that was not given") }
         let joining = Joining(token: token, configuration: given, renewal: renewal, logger: logger)
         facts.answer = try await joining.run(isPatient: isPatient)
+
         switch (facts.answer, facts.content) {
         case (.unanswered(let text), .nothing):
             logger.warning("cannot join, so starting as the member from before", metadata: ["error": "\(text)"])
@@ -130,10 +137,11 @@ struct ManagedStart {
         pki.keyDigest = try KeyFile.publicKey(pki.key).withUnsafeBytes(Digest.sha256)
         var configuration: ServerConfiguration = given
         configuration.pki = pki
+
         let own: [String] = given.initialAdvertisePeerURLs.map(\.description)
         let others: [String] = pki.peers.split(separator: ",").map(String.init).filter { !own.contains($0) }
         if facts.peers == .known, !others.isEmpty {
-            // These settings count only if the store is empty.
+            // These settings take effect only if the store is empty. They make the member join its former peers.
             let parts: [String] = own.map { "\(given.name)=\($0)" } + others.map { "\(given.name)-peer=\($0)" }
             configuration.initialCluster = parts.joined(separator: ",")
             configuration.initialClusterState = .existing

@@ -5,13 +5,13 @@ import Synchronization
 
 /// Checks the files. A certificate's signature is its checksum, and the two halves of a key check each other.
 extension MemberPKI {
-    /// Returns nil if the file cannot be read, is damaged, or is of another CA.
+    /// Reads a certificate. Returns nil if the file cannot be read, is damaged, or was signed by another CA.
     static func certificate(in path: String, signedBy root: PeerCertificate) -> PeerCertificate? {
         guard let certificate = try? PeerCertificate(file: path), certificate.isSigned(by: root) else { return nil }
         return certificate
     }
 
-    /// Returns the public half of a key. A missing key is made, and a damaged one is first set aside.
+    /// Returns the public half of a key. A missing key is created, and a damaged one is moved aside and replaced.
     func renewKeyIfDamaged(_ path: String, _ logger: Logger) throws(TLSError) -> [UInt8] {
         do throws(TLSError) { return try KeyFile.ensure(path) } catch {
             guard error.code == .key, rename(path, path + ".damaged") == 0 else { throw error }
@@ -20,7 +20,7 @@ extension MemberPKI {
         }
     }
 
-    /// The first of the files that the ports need that is missing or damaged; nil if all are sound.
+    /// Returns the first missing or damaged file among the certificates that the listeners need; nil if all are valid.
     func firstUnusableCertificate(key: [UInt8]) -> String? {
         for (path, rootPath) in [(serverCertificate, root), (peerCertificate, peerRoot)] {
             guard let root = try? PeerCertificate(file: rootPath), root.isSigned(by: root) else { return rootPath }

@@ -47,14 +47,14 @@ struct MemberPKI: Sendable {
     var administratorKey: String { administratorDirectory + "/client.key" }
     var administratorCertificate: String { administratorDirectory + "/client.crt" }
     private var peersFile: String { folder + "/peers" }
-    /// Holds the ID of the member whose place this one takes, until that member is removed.
+    /// The file with the ID of the member that this one replaces. It exists until that member is removed.
     var replacedFile: String { folder + "/replaces" }
     /// Holds the ID that the member's token has named. A restore changes the member's ID, and keeps this file.
     var joinedFile: String { folder + "/joined" }
     /// Holds the `FollowedSettings` of a store-only member.
     var settingsFile: String { folder + "/settings" }
 
-    /// True if the member has founded or joined a cluster. A refused join leaves only the member's key.
+    /// True if the member has bootstrapped or joined a cluster. A refused join leaves only the member's key.
     var isEnrolled: Bool { Self.exists(peerCertificate) || Self.exists(authorityKey) }
 
     static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
@@ -75,8 +75,8 @@ struct MemberPKI: Sendable {
         try CertificateAuthority(commonName: role == .peer ? Self.peerRootName : Self.rootName, keyFile: authorityKey)
     }
 
-    /// The end for a member's certificate that is made now. It is never before the end of this member's own, so a clock
-    /// that is behind shortens nothing.
+    /// The expiry time for a member's certificate that is issued now. It is never earlier than the expiry of this
+    /// member's own certificates, so a clock that is behind shortens no certificate.
     var memberCertificateEnd: Int64 {
         let ends = [(serverCertificate, root), (peerCertificate, peerRoot)].compactMap { path, root in
             (try? PeerCertificate(file: root)).flatMap { Self.certificate(in: path, signedBy: $0)?.notAfter }
@@ -95,7 +95,7 @@ struct MemberPKI: Sendable {
         return try authority(of: role).sign(request, publicKey: publicKey)
     }
 
-    /// Answers a member that asks for the CA's key.
+    /// Responds to a member that asks for the CA's key.
     func authorityKey(for member: ClusterMember?) -> Result<Bytes, RPCStatus> {
         guard member?.isLearner == false else {
             return .failure(RPCStatus(.permissionDenied, "only voters get the key"))
@@ -114,8 +114,8 @@ struct MemberPKI: Sendable {
         try SystemFileSystem().syncDirectory(parentDirectory(of: path))
     }
 
-    /// The peer URLs of the other members as last known, separated by commas. A member without a store asks there, and
-    /// does not found a cluster.
+    /// The last known peer URLs of the other members, separated by commas. A member without a store queries them
+    /// instead of bootstrapping a cluster.
     var peers: String { String(decoding: (try? SecretFile.read(peersFile)) ?? [], as: UTF8.self) }
 
     var peersState: AuthorityFacts.Peers {
@@ -127,7 +127,7 @@ struct MemberPKI: Sendable {
 
     func write(peers: String) throws { try write(Array(peers.utf8), to: peersFile) }
 
-    /// The member whose place this one takes; nil if there is none, or if the file cannot be read.
+    /// The member that this one replaces; nil if there is none, or if the file cannot be read.
     var replaced: MemberID? { Self.memberID(in: replacedFile) }
 
     /// The member that the used token has named; nil if none was used, or if the file cannot be read.

@@ -9,17 +9,21 @@ import MartletTransportSecurity
 import NIOCore
 import Synchronization
 
-/// The chores of a running member. In a cluster with a CA of its own, a learner asks for its promotion, a voter fetches
-/// the CA's key and removes its predecessor, and every member records a new address and keeps track of its peers. A
-/// store-only member follows the servers' settings. With etcd's flags, a member only warns of a new address. Owner: a task
-/// of its own.
+/// The periodic tasks of a running member. In a cluster with its own CA:
+/// - A learner asks for its promotion.
+/// - A voter fetches the CA's key, and removes the member that it replaces.
+/// - Every member records its new address after a move, and saves its peers' URLs.
+/// - A store-only member follows the servers' settings.
+///
+/// With etcd's flags, a member only warns if its address has changed. Owner: a task of its own.
 struct MemberUpkeep: Sendable {
     private static let timeout = TimeAmount.seconds(5)
     /// Longer than the other member waits for a connection.
     private static let dialTimeout = TimeAmount.seconds(10)
     /// The time that the other members get to connect, before their absence is worth a warning.
     private static let patience = TimeAmount.seconds(5)
-    /// The time between two attempts to record an address after the first seconds. Each costs every member handshakes.
+    /// The time between two attempts to record an address, after the first seconds. Each attempt costs every member
+    /// several TLS handshakes.
     private static let moveInterval = TimeAmount.seconds(10)
 
     private let configuration: ServerConfiguration
@@ -64,22 +68,27 @@ struct MemberUpkeep: Sendable {
     private mutating func run(_ pki: MemberPKI) async {
         notedPeers = pki.peers
         replaced = pki.replaced
+
         if let member = configuration.joinToken?.member, member == stateMachine.identity.memberID,
             member != pki.joinedAs
         {
-            // If the disk refuses the file, the next start writes it.
+            // If this write fails, the next start repeats it.
             try? pki.write(Array("\(member)".utf8), to: pki.joinedFile)
         }
+
         while !Task.isCancelled {
             let table = table
             if table[leader] == nil { await learnOfLaterMembers() }
+
             var isMoving = false
             if let own = table[stateMachine.identity.memberID] {
                 let others = table.members.filter { $0.id != own.id }
                 let urls = others.flatMap(\.peerURLs).joined(separator: ",")
                 if urls != notedPeers, (try? pki.write(peers: urls)) != nil { notedPeers = urls }
+
                 isMoving = hasOtherAddress(own, table)
                 if isMoving { await move(own, table) }
+
                 if own.isLearner, own.isStarted { await askForPromotion(own, table) }
                 if !own.isLearner {
                     await removePredecessor(pki, table)
@@ -87,6 +96,7 @@ struct MemberUpkeep: Sendable {
                     if table.storeOnly.contains(own.id) { await followServers(pki, table) }
                 }
             }
+
             let isBusy = !hasKey && table.members.count != 1 || isMoving && !isSettled
             try? await Task.pause(for: .milliseconds(isBusy ? 250 : 2000))
         }
@@ -103,6 +113,7 @@ struct MemberUpkeep: Sendable {
     private func change(_ request: LeaderRequest, _ body: Bytes) async -> Bool {
         let (own, kind) = (stateMachine.identity.memberID, PeerCallKind.leader(request))
         guard leader == own else { return await ask(leader, kind, body) != nil }
+
         let (results, end) = AsyncStream<Bool>.makeStream()
         side.respond(method: kind.number, body: body, from: own) { end.yield((try? $0.get()) != nil) }
         return await results.first { _ in true } ?? false
@@ -114,8 +125,8 @@ struct MemberUpkeep: Sendable {
 
     // MARK: Members
 
-    /// A member that has missed the addition of its leader would refuse that leader, and never catch up. Nor would one
-    /// that has moved and has missed its leader's new address. So it takes the word of the members that it reaches.
+    /// Adopts the member lists of the connected peers. Otherwise a member would never catch up if it has missed the
+    /// addition of its leader, or if it has moved and has missed its leader's new address.
     private func learnOfLaterMembers() async {
         var listed: [ClusterMember] = []
         for peer in peers.statuses() where peer.isConnected {
@@ -124,8 +135,8 @@ struct MemberUpkeep: Sendable {
         if !listed.isEmpty { side.publishMembers(to: peers, listed: listed) }
     }
 
-    /// A voter that only works through the connections that it lends would be lost as soon as a second one does. So
-    /// each voter that is up must have dialled this member.
+    /// Asks for the promotion once every running voter has dialled this member. Lent connections are not enough,
+    /// because two voters that both cannot be dialled cannot reach each other.
     private mutating func askForPromotion(_ own: ClusterMember, _ table: MemberTable) async {
         let running = peers.statuses().filter { $0.activeSince != nil && table.voters.contains($0.member) }
         if let other = running.first(where: { !peers.isDialled(by: $0.member) })?.member {
@@ -135,6 +146,7 @@ struct MemberUpkeep: Sendable {
                     + "--listen-peer-urls and the firewall",
                 ["peer-urls": .list(own.peerURLs), "not-dialled-by": "\(other)"], about: "promotion")
         }
+
         guard !running.isEmpty, await change(.memberPromote, own.id.request()) else { return }
         logger.info("this member has caught up, and votes from now on")
     }
@@ -145,6 +157,7 @@ struct MemberUpkeep: Sendable {
             guard await change(.memberRemove, old.request()) else { return }
             logger.info("removed the member that this one replaces", metadata: ["member-id": "\(old)"])
         }
+
         unlink(pki.replacedFile)
         replaced = nil
     }
@@ -153,13 +166,16 @@ struct MemberUpkeep: Sendable {
     private mutating func followServers(_ pki: MemberPKI, _ table: MemberTable) async {
         guard .now() >= nextFollowing else { return }
         nextFollowing = .now() + Self.patience
+
         var answers: Set<Bytes?> = []
         for server in table.servers { answers.insert(await ask(server, .settings)) }
         guard answers.count == 1, let answer = answers.first ?? nil else { return }
+
         let settings = FollowedSettings(text: String(decoding: answer.array, as: UTF8.self))
         guard let followed = settings.applied(to: configuration),
             FollowedSettings(followed) != FollowedSettings(configuration)
         else { return }
+
         do { try settings.save(in: pki) } catch {
             return warnOnce("cannot save the servers' settings", ["error": "\(error)"], about: "settings")
         }
@@ -170,8 +186,10 @@ struct MemberUpkeep: Sendable {
 
     private mutating func keepKey(_ pki: MemberPKI, from others: [ClusterMember]) async {
         if hasKey, pki.faults.current == nil, MemberPKI.exists(pki.authorityKey) { return }
+
         hasKey = (try? pki.authority(of: .peer)) != nil
         if !hasKey { hasKey = await fetchKey(pki, from: others) }
+
         if !hasKey, isSettled, others.isEmpty, !MemberPKI.exists(pki.authorityKey) {
             let reason = "\(pki.authorityKey) is missing"
             if pki.faults.set(reason) {
@@ -188,6 +206,7 @@ struct MemberUpkeep: Sendable {
                 try? await Task.pause(for: .seconds(60))
                 return false
             }
+
             logger.info("received the CA's key", metadata: ["from": "\(member.id)"])
             return true
         }
@@ -196,7 +215,8 @@ struct MemberUpkeep: Sendable {
 
     // MARK: Addresses
 
-    /// A member that is alone records its address before it serves (`Publisher`), and nobody dials it.
+    /// Returns whether the flags name other peer URLs than the cluster records. A member that is alone is exempt,
+    /// because it records its address before it serves (`Publisher`).
     private func hasOtherAddress(_ own: ClusterMember, _ table: MemberTable) -> Bool {
         table.members.count > 1 && configuration.hasGivenPeerURLs
             && own.peerURLs.sorted() != configuration.givenPeerURLs
@@ -210,11 +230,13 @@ struct MemberUpkeep: Sendable {
         let change = AddressChange(recorded: own.peerURLs, given: configuration.givenPeerURLs)
         let urls: [String] = change.urlsToRecord(by: own.id, table)
         if urls == own.peerURLs { return }
+
         var answers: [(member: ClusterMember, failures: [String])] = []
         for other in table.members where other.id != own.id {
             let answer = await ask(other.id, .dialBack, change.request, timeout: Self.dialTimeout)
             if let failures = answer.flatMap(TextFields.decode) { answers.append((other, failures)) }
         }
+
         switch change.verdict(answers, own: own.id, table) {
         case .record:
             guard await self.change(.memberUpdate, own.id.request(peerURLs: urls)) else { return }
@@ -229,13 +251,15 @@ struct MemberUpkeep: Sendable {
         }
     }
 
-    /// With etcd's flags the recorded URLs count, and a flag that differs is harmless while the others can dial them.
+    /// Warns if the member seems to have moved. With etcd's flags only the recorded URLs matter, so a flag that differs
+    /// is harmless as long as the other members can dial those URLs.
     private mutating func warnOfAddress() async {
         while !Task.isCancelled {
             let table = table
             guard let own = table[stateMachine.identity.memberID], hasOtherAddress(own, table),
                 !table.members.contains(where: { peers.isDialled(by: $0.id) }) || configuration.movedMembers != nil
             else { return }
+
             if isSettled || !peers.borrowers().isEmpty {
                 return warnOfAddress(own, reason: "no member has connected to the recorded URLs")
             }

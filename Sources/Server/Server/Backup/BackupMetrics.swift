@@ -55,7 +55,7 @@ final class BackupMetrics: MetricsSection {
         published.withLock { $0 = Published(status: status, backlog: backlog) }
     }
 
-    /// The answer to another member's question.
+    /// Returns the response to another member's request for this member's backup schedule and lag.
     func announcement(_ settings: BackupSettings) -> Bytes {
         let lagSeconds = status.notedLagSeconds(at: Self.nowMilliseconds)
         return BackupAnnouncement(settings.isOn ? settings.schedule : nil, lagSeconds: lagSeconds).encoded
@@ -73,6 +73,7 @@ final class BackupMetrics: MetricsSection {
             lastSizeBytes.load(ordering: .relaxed))
         page.counter("martlet_backup_failures_total", "Number of failed backup attempts.", failures.current)
         page.histogram("martlet_backup_duration_seconds", "Time to write and verify a backup.", duration)
+
         page.gauge(
             "martlet_backup_changes_interval_seconds",
             "Time between two incremental files; 0 unless this member sends them.", changesIntervalSeconds)

@@ -4,13 +4,13 @@ import MartletPrimitives
 
 /// The settings of scheduled backups.
 package struct BackupSettings: Sendable {
-    /// Its address is empty for no backups.
+    /// The backup location. Its address is empty if backups are off.
     package var location: LocationSettings = LocationSettings()
     package var intervalSeconds = 3600.0
-    /// 0 without continuous backups.
+    /// The time between two incremental files; 0 without continuous backups.
     package var changesIntervalSeconds = 0.0
     package var kept = BackupRetention.Counts()
-    /// The texts of all occurrences of the flag, separated by commas.
+    /// The values of all `--backup-recipient` flags, each followed by a comma.
     package var recipients = ""
 
     static let flags: [Flag] = [
@@ -31,7 +31,8 @@ package struct BackupSettings: Sendable {
         .number(
             "backup-keep-weekly", "number of weeks whose first snapshot is kept too; 6 is recommended", 0...100_000,
             \.backup.kept.weekly),
-        // As with age, a repeated flag adds a recipient. To drop one in silence would lock its owner out.
+        // As with age, a repeated flag adds a recipient. A recipient that was silently dropped could not decrypt the
+        // backups.
         .custom(
             "backup-recipient", "KEY,...", "encrypt backups for these public keys of the encryption tool age",
             default: "none"
@@ -70,6 +71,7 @@ package struct BackupSettings: Sendable {
             return parts.isEmpty
                 ? "none" : "\(kind) with the checksum " + text.withUnsafeBytes { CRC32C.checksum($0) }.hex(width: 8)
         }
+
         let keys = Set(recipients.lowercased().split { $0 == "," || $0.isWhitespace }).sorted()
         return [
             FlagReport(name: "backup-to", value: digest("a location", location.address.split(separator: "/"))),
@@ -87,6 +89,7 @@ package struct BackupSettings: Sendable {
         guard !isContinuous || changesIntervalSeconds >= 0.1 else {
             throw ConfigurationError("--backup-changes-interval must be at least 100ms")
         }
+
         let list: [AgeRecipient]
         do { list = try AgeRecipient.list(recipients) } catch {
             throw ConfigurationError("--backup-recipient: \(error)")

@@ -9,13 +9,13 @@ import MartletStateMachine
 import MartletSystemIO
 import Synchronization
 
-/// Holds a member's `BackupTurn`: shows it the member, and carries out the effects of its steps. The threads of both lanes
-/// use it, and steps never overlap.
+/// Holds a member's `BackupTurn`, passes it the member's current state, and applies the effects of each step. The
+/// threads of both lanes (snapshots and changes) use it, and a lock keeps their steps from overlapping.
 final class BackupSteps: Sendable {
     /// What the store said about its history when it was opened.
     struct Origin: Sendable {
         var lineage = BackupLineage(history: nil, branch: Branch(entry: .zero))
-        /// True if the cluster had applied no request, so that its history had no name yet.
+        /// True if the cluster had applied no request, so that it had no bootstrap ID yet.
         var awaitsBootstrap = false
 
         init() {}
@@ -31,7 +31,7 @@ final class BackupSteps: Sendable {
     private let origin: Origin
     private let isStopped: Latch
     private let snapshotSignal = Signal()
-    /// Nil until the first step, because the side files are read on a lane's thread.
+    /// Nil until the first step, so that the files at `peersPath` and `lagPath` are read on a backup thread.
     private let turn = Mutex<BackupTurn?>(nil)
 
     private var peersPath: String { context.configuration.layout.member + "/backup-peers" }
@@ -44,7 +44,7 @@ final class BackupSteps: Sendable {
         self.isStopped = isStopped
     }
 
-    /// Ends the wait of a lane.
+    /// Returns the signal that wakes a lane's thread.
     func signal(of lane: BackupLane) -> Signal { lane == .changes ? context.inboxes.changes.signal : snapshotSignal }
 
     func step(_ lane: BackupLane, after event: BackupEvent) -> BackupAction {
@@ -58,12 +58,15 @@ final class BackupSteps: Sendable {
                     lagNote: Self.read(lagPath))
             let step = turn.run(lane, after: event, member)
             slot = turn
+
             context.metrics.backups.publish(step.status, backlog)
             if let note = step.effects.peersNote { write(note, to: peersPath) }
             if let note = step.effects.lagNote { write(note, to: lagPath) }
+
             let log = BackupLog(
                 logger: context.logger, metrics: context.metrics.backups, address: settings.location.address)
             for notice in step.effects.notices { log.tell(notice) }
+
             if step.effects.wakesOtherLane { signal(of: lane.other).raise() }
             return step.action
         }
@@ -74,18 +77,21 @@ final class BackupSteps: Sendable {
         let id = state.identity.memberID
         let term = Term(raft.term.load(ordering: .relaxed))
         let numbers = state.store.numbers()
+
         var lineage = origin.lineage
         lineage.branch = Branch(
             entry: EntryID(term: term, index: numbers.appliedIndex), terms: state.publishedTerms.withLock { $0 })
         let bootstrap = state.bootstrap.load(ordering: .acquiring)
         let hasHistory = bootstrap != 0 || !origin.awaitsBootstrap
         lineage.history = hasHistory ? ChainID.history(clusterID: state.identity.clusterID, bootstrap: bootstrap) : nil
+
         var member = BackupMember(
             id: id, lineage: lineage, milliseconds: BackupMetrics.nowMilliseconds, seconds: UTCTime.now)
         member.revision = numbers.currentRevision
         member.beganEmpty = origin.awaitsBootstrap && lineage.ancestors.isEmpty
         member.leader = MemberID(raft.leader.load(ordering: .relaxed))
         if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }
+
         let published = state.published.withLock { ($0.members, $0.removed, $0.isCorrupt(id)) }
         member.others = published.0.filter { $0.id != id }.map { BackupMember.Other(id: $0.id, name: $0.name) }
         member.removed = published.1
@@ -111,7 +117,9 @@ final class BackupSteps: Sendable {
         } catch {
             if (error as? IOError)?.errno == ENOENT { return }
             context.logger.warning("the state of the backups cannot be saved", metadata: ["error": "\(error)"])
-            // An older content would pass for the present one. An empty file counts as unreadable, which is safe.
+
+            // The old content would be mistaken for the current state. An empty file counts as unreadable, which is
+            // safe.
             try? files.open(path, .create).truncate(0)
         }
     }

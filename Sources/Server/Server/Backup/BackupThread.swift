@@ -8,7 +8,8 @@ import MartletPrimitives
 import MartletStateMachine
 import Synchronization
 
-/// Runs a member's `BackupTurn`. Each of its lanes has a thread, which takes a step and then carries out its action.
+/// Runs a member's `BackupTurn`. Its two lanes, snapshots and changes, each have a thread, which asks the turn for the
+/// next action and then performs it.
 ///
 /// Nothing here touches the location before the member serves, and no owner waits for these threads. So a location that is
 /// down or hangs never keeps the store from starting.
@@ -33,8 +34,10 @@ final class BackupThread: Sendable {
             guard settings.isContinuous || settings.recipients.contains(where: \.isLetter) else { return nil }
             throw ConfigurationError("--backup-changes-interval and --backup-recipient need --backup-to")
         }
+
         let recipients = try settings.checkedRecipients()
         for warning in settings.location.warnings { logger.warning("\(warning)") }
+
         let isStopped = Latch()
         snapshots = try BackupWorker(settings, recipients: recipients)
         changes = settings.isContinuous ? try BackupWorker(settings, recipients: recipients) : nil
@@ -54,6 +57,7 @@ final class BackupThread: Sendable {
         let committed = LogIndex(context.status.raft.commitIndex.load(ordering: .relaxed))
         let applied = context.stateMachine.store.numbers().appliedIndex
         context.inboxes.changes.backlog.noteCaughtUp(with: max(committed, applied))
+
         let steps = BackupSteps(context, settings, origin: origin.withLock { $0 }, isStopped: isStopped)
         running.withLock { [snapshots, changes] running in
             var threads = [WorkerThread.start("martlet-backup") { snapshots.run(.snapshots, steps, peers: peers) }]
@@ -69,6 +73,7 @@ final class BackupThread: Sendable {
     func stop() {
         for latch in [isStopped, snapshots.isStopped, changes?.isStopped] { latch?.open() }
         guard let running = running.withLock({ $0.take() }) else { return }
+
         for lane in BackupLane.allCases { running.steps.signal(of: lane).raise() }
         for thread in running.threads { thread.join() }
     }

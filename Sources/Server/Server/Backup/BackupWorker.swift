@@ -10,7 +10,7 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Carries out the actions of one lane of a `BackupTurn`. It decides nothing.
+/// Performs the actions of one lane of a `BackupTurn`. It decides nothing.
 final class BackupWorker: @unchecked Sendable {
     // Only the lane's thread uses `location` and `held`.
     private static let persistPollMilliseconds = 10
@@ -23,7 +23,7 @@ final class BackupWorker: @unchecked Sendable {
         var image: HeldImage?
     }
 
-    /// The answers to one question, which arrive on an event loop.
+    /// The announcements of the other members, which arrive on an event loop.
     private final class Responses: Sendable {
         let list = Mutex<[PeerAnnouncement]>([])
     }
@@ -41,6 +41,7 @@ final class BackupWorker: @unchecked Sendable {
             held.image?.checkLimits()
             return isStopped.wait(milliseconds: milliseconds)
         }
+
         uploadSecondsMax = max(Int(settings.intervalSeconds), Self.uploadSecondsMin)
         self.recipients = recipients
         self.isStopped = isStopped
@@ -51,6 +52,7 @@ final class BackupWorker: @unchecked Sendable {
         var event = BackupEvent.woke
         while true {
             let action = steps.step(lane, after: event)
+            // Only a write needs the image. Any other action releases it, so that the store can reuse its pages.
             if case .writeImage = action {} else { held.image = nil }
             if case .end = action { return }
             do { event = try perform(action, lane, steps, peers) } catch { event = .failed(Self.failure(error)) }
@@ -78,7 +80,7 @@ final class BackupWorker: @unchecked Sendable {
                 return try held.image?.nextChunk()
             }
         case .verify(let receipt):
-            // The last changes are read back also while the member stops.
+            // A stop cancels only the verification of a snapshot. The last incremental file is still verified.
             try BackupUpload.verify(receipt, at: location) { if lane == .snapshots { try checkRunning() } }
         case .checkRecipients(let name):
             guard try BackupUpload.isWritten(name, at: location, for: recipients) else {
@@ -111,12 +113,14 @@ final class BackupWorker: @unchecked Sendable {
             peers.call(to: id, method: PeerCallKind.backupAnnouncement.number, body: Bytes(), timeout: .seconds(1)) {
                 result in
                 defer { isOver.open() }
+                // A member whose release does not know this call is listed without an announcement.
                 if case .failure(let failure) = result, failure.status.code != .unimplemented { return }
                 let announcement = (try? result.get()).flatMap(BackupAnnouncement.init(decoding:))
                 responses.list.withLock { $0.append(PeerAnnouncement(id: id, announcement: announcement)) }
             }
             return isOver
         }
+
         for isOver in calls { isOver.wait(milliseconds: 1500) }
         return responses.list.withLock { $0 }
     }

@@ -4,10 +4,10 @@ import MartletMemberCore
 import MartletPrimitives
 import Synchronization
 
-/// Passes the applied entries to the backlog of the continuous backups, if there are any.
+/// Passes the applied entries to the backlog of the continuous backup, if that is enabled.
 final class ChangeJournal: Sendable {
     let backlog = ChangeBacklog()
-    /// Ends the wait of the lane that sends the changes.
+    /// Wakes the thread that sends the changes.
     let signal = Signal()
     private let isOn = Atomic<Bool>(false)
 
@@ -17,12 +17,14 @@ final class ChangeJournal: Sendable {
         isOn.store(true, ordering: .releasing)
     }
 
-    /// Records the entries that a turn has applied to the store. Apply thread.
+    /// Records the entries that a turn has applied to the store. Only the apply thread calls it.
     func record(_ items: [ApplyItem], appliedTo store: Store) {
         guard isOn.load(ordering: .relaxed) else { return }
+
         var entries: [Entry] = []
         for case .entries(let some) in items { entries += some }
         if entries.isEmpty { return }
+
         let batch = ChangeBatch(
             entries: entries, seconds: UTCTime.now, revision: store.currentRevision, stateHash: store.stateHash)
         if backlog.record(batch, at: BackupMetrics.nowMilliseconds) { signal.raise() }

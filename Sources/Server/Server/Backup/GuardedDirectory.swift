@@ -9,9 +9,9 @@ import Synchronization
 /// must still be able to close the store's image and to stop. Used by one thread at a time.
 final class GuardedDirectory: BackupLocation {
     private static let pollMilliseconds = 100
-    /// A call is given up after this time without progress.
+    /// A call is abandoned after this time without progress.
     private static let patienceSeconds: UInt64 = 120
-    /// The same while the member stops. It is enough for the last incremental file.
+    /// The timeout while the member stops. It is long enough for the last incremental file.
     private static let graceSeconds: UInt64 = 5
 
     /// What the caller and the thread of one call share.
@@ -52,6 +52,7 @@ final class GuardedDirectory: BackupLocation {
                     }
                 }
                 if let outcome { return try outcome.get() }
+
                 toCaller.raise()
                 toThread.wait()
             }
@@ -61,7 +62,8 @@ final class GuardedDirectory: BackupLocation {
     private let directory: any BackupLocation
     private let path: String
     private let pause: BackupPause
-    /// A call that was given up. No other begins until it has returned, so a directory holds one thread at most.
+    /// A call that was abandoned. No other call starts until it has returned, so a hung directory blocks at most one
+    /// thread.
     private var stuck: (call: Call, thread: WorkerThread)?
 
     /// - Parameter pause: Called now and then while a call is under way.
@@ -91,7 +93,7 @@ final class GuardedDirectory: BackupLocation {
 
     func remove(_ name: String) throws { try perform { [directory] _ in try directory.remove(name) } }
 
-    /// Runs `body` on a thread of its own. The chunks that it asks for are made on the caller's thread.
+    /// Runs `body` on a new thread. The chunks that it asks for are produced on the caller's thread.
     private func perform<Value>(
         chunks next: () throws -> Bytes? = { nil }, _ body: @escaping (() throws -> Bytes?) throws -> Value
     ) throws -> Value {
@@ -101,10 +103,12 @@ final class GuardedDirectory: BackupLocation {
             stuck.thread.join()
             self.stuck = nil
         }
-        // Read only after the thread was joined.
+
+        // The caller reads `result` only after it has joined the thread.
         var result: Result<Value, any Error> = .failure(hang)
         let call = Call { next in result = Result { try body(next) } }
         let thread = WorkerThread.start("martlet-folder") { call.run() }
+
         var progressNanoseconds = SystemClock().now()
         while !call.isDone {
             if call.phase.withLock({ if case .wantsChunk = $0 { true } else { false } }) {
@@ -113,6 +117,7 @@ final class GuardedDirectory: BackupLocation {
                 call.toThread.raise()
                 progressNanoseconds = SystemClock().now()
             }
+
             let limitSeconds = pause(0) ? Self.graceSeconds : Self.patienceSeconds
             if SystemClock().now() - progressNanoseconds > limitSeconds * 1_000_000_000 {
                 call.phase.withLock { if case .done = $0 {} else { $0 = .givenUp } }
@@ -122,6 +127,7 @@ final class GuardedDirectory: BackupLocation {
             }
             call.toCaller.wait(milliseconds: Self.pollMilliseconds)
         }
+
         thread.join()
         return try result.get()
     }

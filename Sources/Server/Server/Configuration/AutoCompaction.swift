@@ -10,6 +10,7 @@ package struct AutoCompaction: Sendable, Equatable {
             policy = .off
             return
         }
+
         switch mode {
         case .revision:
             guard let count = Int64(retention), count >= 0 else {

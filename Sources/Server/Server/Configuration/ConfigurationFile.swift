@@ -44,7 +44,7 @@ enum ConfigurationFile {
         "client-transport-security", "peer-transport-security", "discovery-config.client.secure",
     ]
 
-    /// Keys of these sections that etcd knows, and that have no effect in this place.
+    /// Keys in the TLS sections that etcd accepts, but that have no effect there.
     private static let idleKeys = ["client-transport-security.skip-client-san-verification"]
 
     /// The name of an entry whose value is a warning about the file. No key has it, because keys are in lower case.
@@ -59,6 +59,7 @@ enum ConfigurationFile {
             if documents.dropFirst().contains(where: { !$0.isNull }) {
                 result.append((warningKey, "everything after the first document (---) is ignored"))
             }
+
             guard let root = documents.first, !root.isNull else { return result }
             guard let members = try root.members() else {
                 throw ConfigurationError("the file is not a mapping of flags")
@@ -69,10 +70,11 @@ enum ConfigurationFile {
         } catch { throw ConfigurationError("\(path): \(error)") }
     }
 
-    /// The setting of a key, or all settings of a section. Of a repeated key only the last value counts, as in etcd.
+    /// Returns the setting of a key, or all settings of a section. As in etcd, the last value of a repeated key wins.
     private static func settings(_ member: YAMLNode.Member, _ name: String) throws -> [(name: String, value: String)] {
         let result = try settings(member.value, name)
         guard !member.replaced.isEmpty else { return result }
+
         let line = member.key.position.line
         if tlsSections.contains(name) {
             let kept = Set(result.filter { !$0.value.isEmpty }.map(\.name))
@@ -82,6 +84,7 @@ enum ConfigurationFile {
                     "line \(line): \(name) is given twice, and would lose \(lost.name): join the two")
             }
         }
+
         // Earlier data directories are passed on, so that the start can look for data in them.
         let directories = name == "data-dir" ? member.replaced : []
         return try directories.flatMap { try settings($0, name) } + result
@@ -93,6 +96,7 @@ enum ConfigurationFile {
         guard let members = node.isNull ? [] : try node.members() else {
             throw ConfigurationError("\(name): not a mapping of settings")
         }
+
         var result: [(name: String, value: String)] = []
         for member in members {
             let inner = member.name.lowercased()
@@ -108,8 +112,10 @@ enum ConfigurationFile {
         return result
     }
 
+    /// Converts a YAML value to the text that the flag would have on the command line.
     private static func scalar(_ node: YAMLNode, _ name: String) throws(ConfigurationError) -> String {
         if node.isNull { return "" }
+
         guard let flag = FlagTable.flag(name) else {
             if let meant = tlsSections.first(where: { editDistance($0, name) <= 3 }) {
                 throw ConfigurationError("\(name): no such section (did you mean \(meant)?)")
@@ -117,14 +123,17 @@ enum ConfigurationFile {
             // The content of an unknown key is ignored.
             return node.text ?? (node.elements?.isEmpty == true ? "" : "{}")
         }
+
         if let elements = node.elements { return try list(elements, flag) }
         guard let text = node.text else { throw ConfigurationError("\(name): not a single value") }
+
         let number: Int128? =
             switch node.scalar {
             case .integer(let value): value
             case .float(let value): Int128(exactly: value)
             default: nil
             }
+
         switch flag.form {
         case .boolean: if case .bool(let value) = node.scalar { return "\(value)" }
         // In the file, etcd takes 0 years for the default.
@@ -149,6 +158,7 @@ enum ConfigurationFile {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw ConfigurationError("\(path): \(String(cString: strerror(errno)))") }
         defer { close(descriptor) }
+
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {

@@ -7,18 +7,20 @@ import MartletSystemIO
 struct DataDirectoryChoice {
     static let defaultFlag = "default-data-dir"
 
-    /// The settings that count, from the weakest to the strongest.
+    /// The settings that are in effect, from the lowest precedence to the highest.
     let applied: [Setting]
     /// The settings that others override.
     let overridden: [Setting]
-    /// The last `--default-data-dir`. It also counts beside a configuration file.
+    /// The last `--default-data-dir`. It applies even if a configuration file is given.
     let fallback: String
 
-    /// Sets the default directory if none is named. Reads the disk only if the settings name several, or a default.
+    /// Sets the default directory if no setting names one. Throws if the chosen directory is empty while another named
+    /// one may hold data. Reads the disk only if the settings name several directories, or a default.
     func settle(_ configuration: inout ServerConfiguration) throws(ConfigurationError) {
         var others = (overridden + applied).filter { $0.name == "data-dir" && !$0.value.isEmpty }
             .map { (path: $0.value, source: $0.source) }
         let chosenBy = applied.last { $0.name == "data-dir" }?.source
+
         if configuration.dataDirectory.isEmpty {
             for setting in overridden + applied where setting.name == "name" {
                 others += [".martlet", ".etcd"].map { (setting.value + $0, setting.source) }
@@ -28,6 +30,7 @@ struct DataDirectoryChoice {
                 configuration.dataDirectory = fallback
             }
         }
+
         let chosen = configuration.effectiveDataDirectory
         if !fallback.isEmpty, !Self.isSame(fallback, chosen) {
             others.append((fallback, "--" + Self.defaultFlag))
@@ -38,10 +41,12 @@ struct DataDirectoryChoice {
                         + "remove the variable. To use \(chosen), move the contents of \(fallback) away")
             }
         }
+
         if !fallback.isEmpty, !configuration.isDryRun {
             for path in [chosen, configuration.walDirectory] where !path.isEmpty { try Self.checkWritable(path) }
         }
-        // The start has its own refusal for etcd's default directory.
+
+        // etcd's default directory is skipped here, because `EtcdTakeover` reports it with its own message.
         let own = [chosen, configuration.dataDirectory.isEmpty ? configuration.name + ".etcd" : chosen]
         for other in others where !own.contains(other.path) && Self.state(of: chosen) == .empty {
             let state = Self.state(of: other.path)
@@ -73,12 +78,14 @@ struct DataDirectoryChoice {
         return (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
     }
 
-    /// The unit's sandbox makes other folders read-only, and has temporary folders that end with the service.
+    /// Throws if the service cannot keep data at the path. The systemd unit's sandbox makes some directories read-only,
+    /// and its private temporary directories are deleted when the service stops.
     private static func checkWritable(_ path: String) throws(ConfigurationError) {
         var existing = path
         while access(existing, F_OK) != 0, errno == ENOENT, existing != "." {
             existing = existing.dropLast().lastIndex(of: "/").map { String(existing[...$0]) } ?? "."
         }
+
         guard access(existing, W_OK) == 0 else {
             let reason = String(cString: strerror(errno))
             throw ConfigurationError(
@@ -87,6 +94,7 @@ struct DataDirectoryChoice {
                     + "/root, or run `systemctl edit martlet` and add ReadWritePaths=\(path) and ProtectHome=read-only "
                     + "to [Service]")
         }
+
         guard let resolved = realpath(existing, nil) else { return }
         defer { free(resolved) }
         let mounts = (try? ConfigurationFile.contents(of: "/proc/self/mountinfo")) ?? []

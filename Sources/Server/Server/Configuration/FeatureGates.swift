@@ -54,6 +54,7 @@ struct FeatureGates: Sendable {
             guard let value = Flag.truth(of: pieces[1]) else {
                 throw ConfigurationError("invalid value of \(part): use true or false")
             }
+
             given[gate] = value
             gates.append(gate)
         }

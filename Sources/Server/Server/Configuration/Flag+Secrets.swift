@@ -1,4 +1,4 @@
-/// Keeps passwords and tokens out of errors and logs. Those are copied to places that the settings never reach.
+/// Keeps passwords and tokens out of errors and logs, which are shared more widely than the settings.
 extension Flag {
     private static let secretNames: Set<String> = [
         "auth-token", "discovery", "discovery-password", "discovery-token", "discovery-user", "initial-cluster-token",

@@ -31,6 +31,7 @@ extension Flag {
             let name = String(next.drop { $0 == "-" }.prefix { $0 != "=" })
             if next.hasPrefix("-"), FlagTable.flag(name) != nil || name == "config-file" { return "" }
         }
+
         return words.popFirst()
     }
 
@@ -40,11 +41,12 @@ extension Flag {
     static func tidy(urls text: String, emptyHost: String = "") -> String {
         text.split(separator: ",").map { part in
             var url = part.trimmed
-            // A socket's path has no port.
+            // Only HTTP URLs are changed, because the path of a Unix socket has no host or port.
             let pieces = url.split(separator: "/", omittingEmptySubsequences: false)
             guard pieces.count >= 3, ["http:", "https:"].contains(where: pieces[0].lowercased().hasSuffix) else {
                 return url
             }
+
             if pieces[2].hasPrefix(":") { url.insert(contentsOf: emptyHost, at: pieces[2].startIndex) }
             if pieces.count == 4, pieces[3].isEmpty { url.removeLast() }
             return url

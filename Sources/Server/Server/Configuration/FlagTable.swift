@@ -196,13 +196,15 @@ enum FlagTable {
             guard ["", "simple", "jwt"].contains(String(text.prefix { $0 != "," })) else {
                 throw ConfigurationError("must be simple or jwt,...")
             }
-            // Checked here, where no message quotes the text: an option can be a secret.
+
+            // The options are checked here, where no message quotes them, because an option can be a secret.
             let options = text.split(separator: ",", omittingEmptySubsequences: false).dropFirst()
                 .map { $0.split(separator: "=", omittingEmptySubsequences: false) }
             let isValid = options.allSatisfy { $0.count == 2 } && Set(options.map { $0[0] }).count == options.count
             guard isValid || !text.hasPrefix("jwt") else {
                 throw ConfigurationError("invalid option: write each once, as NAME=VALUE; keys belong in files")
             }
+
             configuration.authToken = text
         },
         .custom(

@@ -34,12 +34,14 @@ extension LogRotation {
     /// As in etcd, the case of keys does not matter, unknown keys are ignored, and 0 means the default.
     init(json text: String) throws(ConfigurationError) {
         self.init()
+
         var json = JSONScanner(Array(text.utf8))
         var syntax = json
         do throws(JSONError) {
             try syntax.skip()
             guard syntax.peek() == nil else { throw syntax.failure("text follows the object") }
         } catch { throw ConfigurationError("improperly formatted log rotation config: \(error)") }
+
         do throws(JSONError) {
             try json.object { (json, key) throws(JSONError) in try read(key.lowercased(), from: &json) }
         } catch { throw ConfigurationError("invalid log rotation config: \(error)") }
@@ -52,6 +54,7 @@ extension LogRotation {
             }
             return value == 0 ? nil : Int(value)
         }
+
         if json.peek() == UInt8(ascii: "n") { return try json.null() }
         switch key {
         case "maxsize": if let megabytes = try limit() { fileBytesMax = megabytes << 20 }

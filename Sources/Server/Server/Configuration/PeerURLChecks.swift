@@ -19,7 +19,7 @@ extension ServerConfiguration {
         }
     }
 
-    /// Checks the flags by which a member founds or joins a cluster. Call it only for a member without data. As in
+    /// Checks the flags by which a member bootstraps or joins a cluster. Call it only for a member without data. As in
     /// etcd, a member with data ignores these flags. Blocks while names are looked up.
     package func validateFirstStart() throws(ConfigurationError) {
         do throws(ServerURLError) {

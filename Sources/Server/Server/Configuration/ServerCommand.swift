@@ -49,6 +49,7 @@ extension ServerCommand {
                 "martlet has no grpc-proxy: use `martlet gateway start` for one address in front of the members, or "
                     + "run `etcd grpc-proxy start` with Martlet's endpoints for namespaces and shared watches")
         }
+
         let given = try Self.split(arguments, flags: FlagTable.all)
         if given.contains(where: { $0.name == "version" && $0.value != "false" }) {
             self = .printVersion
@@ -58,24 +59,30 @@ extension ServerCommand {
             self = .printHelp(FlagTable.helpText)
             return
         }
+
         var configuration = ServerConfiguration()
         let flags = given.filter { FlagTable.flag($0.name) != nil }
         var variableNotes: [String] = []
         let variables = Self.settings(in: environment, besides: flags, notes: &variableNotes)
         var applied = variables + flags
+
         // An empty variable counts as not set.
         let files = [given.last { $0.name == "config-file" }?.value, environment["ETCD_CONFIG_FILE"]]
             .compactMap { $0 }.filter { !$0.isEmpty }
         var overridden = Self.settings(in: environment)
         let fallback = applied.last { $0.name == DataDirectoryChoice.defaultFlag }?.value ?? ""
+
         if let file = files.first {
             if applied.contains(where: { $0.name != DataDirectoryChoice.defaultFlag && $0.name != "join" }) {
                 configuration.notes.append("--config-file is given: the other flags and the environment are ignored")
             }
-            // etcd has no such flag. Without it, an empty member would found a cluster instead of joining one.
+
+            // `--join`, which etcd lacks, applies even with a file. If it were ignored, an empty member would bootstrap
+            // a cluster instead of joining one.
             let join: Setting? = applied.last { $0.name == "join" }
             applied = try readFile(file).map { Setting($0, in: file) } + (join.map { [$0] } ?? [])
             try configuration.apply(applied)
+
             overridden += flags
             for other in files where other != file {
                 overridden += ((try? readFile(other)) ?? []).map { Setting($0, in: other) }
@@ -84,15 +91,20 @@ extension ServerCommand {
             configuration.notes = variableNotes
             try configuration.apply(variables)
             try configuration.apply(flags)
+
             let names = Set(applied.map(\.name))
             if names.contains("listen-client-urls"), !names.contains("advertise-client-urls") {
                 throw ConfigurationError(
                     "--advertise-client-urls is required when --listen-client-urls is set explicitly")
             }
         }
+
         let implied: [Setting] = try configuration.settingsOfStoreOnly(besides: Set(applied.map(\.name)))
         try configuration.apply(implied)
         applied += implied
+
+        // The TLS settings depend on the data directory, so the directory is first chosen on a copy. The second call of
+        // `settle` reports the errors of that choice, after those of the other settings.
         let choice = DataDirectoryChoice(applied: applied, overridden: overridden, fallback: fallback)
         var settled = configuration
         try? choice.settle(&settled)
@@ -111,6 +123,7 @@ extension ServerCommand {
         if start == nil || given.contains(where: { $0.name == "help" || $0.name == "h" }) {
             return .printHelp(FlagTable.proxyHelpText)
         }
+
         var configuration = ServerConfiguration()
         for setting in given {
             guard let flag = FlagTable.proxy.first(where: { $0.name == setting.name }) else {
@@ -134,6 +147,7 @@ extension ServerCommand {
                 notes.append("unrecognized environment variable \(name)\(suggestion(forVariable: name))")
                 continue
             }
+
             if value.isEmpty { continue }
             if let flagValue = given[flag.currentName] {
                 if flagValue != value {
@@ -173,11 +187,13 @@ extension ServerCommand {
                 let shown = previous?.shown(word) ?? word
                 throw ConfigurationError("'\(shown)' is not a valid flag: write --name=value", isUsage: true)
             }
+
             let body = word.drop { $0 == "-" }
             let name = String(body.prefix { $0 != "=" })
             let flag = flags.first { $0.name == name }
             let isSwitch = ["version", "help", "h"].contains(name)
             guard flag != nil || isSwitch || name == "config-file" else { throw unknown(name, among: flags) }
+
             let value: String
             if body.contains("=") {
                 value = String(body.dropFirst(name.count + 1))
@@ -208,6 +224,7 @@ extension ServerCommand {
 extension ServerConfiguration {
     /// Applies the settings of one source. A flag's current name overrides its old name.
     fileprivate mutating func apply(_ settings: [Setting]) throws(ConfigurationError) {
+        // The first pass applies the old names, so that the second pass overwrites their values.
         for isOld in [true, false] {
             for setting in settings {
                 guard let flag = FlagTable.flag(setting.name) else {
@@ -220,6 +237,7 @@ extension ServerConfiguration {
                 try apply(setting, flag)
             }
         }
+
         // The settings for rotation are checked only if they are used, as in etcd.
         if rotatesLog, let json = settings.last(where: { $0.name == "log-rotation-config-json" }), !json.value.isEmpty {
             logRotation = try LogRotation(json: json.value)
@@ -237,6 +255,7 @@ extension ServerConfiguration {
                 value = Flag.withoutPassword(value)
                 notes.append("\(setting.source): the user and the password in the URL have no effect")
             }
+
             do throws(ConfigurationError) { try setter(&self, value) } catch {
                 let source = setting.isFromCommandLine ? "flag -\(setting.name)" : setting.source
                 let fault = "invalid value \"\(flag.shown(value))\" for \(source): \(error)"

@@ -13,14 +13,19 @@ extension ServerConfiguration {
     mutating func adoptOwnAuthority(in directory: String, given: Set<String>) throws(ConfigurationError) {
         var files = MemberPKI(dataDirectory: directory)
         hasGivenPeerURLs = given.contains("initial-advertise-peer-urls")
-        // A container without data and token waits later, with advice.
+
+        // A container that has neither data nor a token is accepted here. `ContainerStart` later logs advice, and
+        // waits.
         let isContainer: Bool = storeOnly != nil && !Self.isOfSetUpHost(directory)
         guard createsAuthority || joinToken != nil || files.isEnrolled || isContainer else {
             if !certificateHosts.isEmpty { notes.append("--tls-san has no effect without --cluster-init or --join") }
             return try refuseLostFiles(in: directory)
         }
+
         let cause = createsAuthority ? "--cluster-init" : joinToken != nil ? "--join" : files.folder
         try refuseConflicts(with: cause)
+
+        // The default URLs change from http to https.
         func secure(_ flag: String, _ urls: inout [ServerURL]) {
             if !given.contains(flag) {
                 urls = urls.compactMap { try? ServerURL("https" + $0.description.dropFirst(4)) }
@@ -30,6 +35,7 @@ extension ServerConfiguration {
         secure("advertise-client-urls", &advertiseClientURLs)
         secure("listen-peer-urls", &listenPeerURLs)
         secure("initial-advertise-peer-urls", &initialAdvertisePeerURLs)
+
         if let url = (listenPeerURLs + initialAdvertisePeerURLs).first(where: { $0.scheme != .https }) {
             throw ConfigurationError("with \(cause), peer URLs must begin with https://, and \(url) does not")
         }
@@ -37,6 +43,7 @@ extension ServerConfiguration {
             throw ConfigurationError("--initial-advertise-peer-urls must name this machine, and \(url) does not")
         }
         if initialAdvertisePeerURLs.isEmpty { throw ConfigurationError("--initial-advertise-peer-urls is empty") }
+
         if !initialCluster.isEmpty { notes.append("--initial-cluster has no effect with \(cause)") }
         (initialCluster, initialClusterState) = ("", .new)
         (certificateFile, keyFile, trustedCAFile) = (files.serverCertificate, files.key, files.root)
@@ -56,10 +63,12 @@ extension ServerConfiguration {
             .filter { seen.insert($0).inserted }
     }
 
-    /// Where a router may have put the other members. A member that has moved tries its old URLs, and one whose host has
-    /// received another member's address tries those of all members. The key tells who answers there.
+    /// Returns the URLs at which the other members may be after a router has reassigned addresses. A member that has
+    /// moved tries its own old URLs. A member whose host has received another member's address tries the URLs of all
+    /// members. A wrong guess is harmless, because the key identifies the member that responds.
     func guessedPeerURLs(own id: MemberID, among members: [ClusterMember]) -> [String] {
         guard pki != nil, let own = members.first(where: { $0.id == id }) else { return [] }
+
         let isHere: (String) -> Bool = { (try? ServerURL($0))?.isForeign == false }
         let recorded: [String] = members.flatMap(\.peerURLs)
         if !own.peerURLs.contains(where: isHere), recorded.contains(where: isHere) {
@@ -71,17 +80,18 @@ extension ServerConfiguration {
     /// The peer URLs that the operator has given, in the form in which the cluster records them; empty for the default.
     var givenPeerURLs: [String] { hasGivenPeerURLs ? initialAdvertisePeerURLs.map(\.description).sorted() : [] }
 
-    /// True for the data directory of a host that `martletctl setup` has made. It only chooses the words of advice.
+    /// Returns whether this is the data directory of a host that `martletctl setup` has configured.
     static func isOfSetUpHost(_ directory: String) -> Bool {
         directory == "/var/lib/martlet" && MemberPKI.exists("/etc/martlet/host.conf")
     }
 
-    /// A member of a cluster with join tokens has https URLs and no flags for certificates. If its disk is empty, nothing
-    /// else tells what it was, and the usual advice to give such flags would be wrong.
+    /// Throws if the URLs use https but no flag names a certificate. That is how a member with join tokens looks when
+    /// its disk is empty, so the usual advice to add certificate flags could be wrong.
     private func refuseLostFiles(in directory: String) throws(ConfigurationError) {
         guard let url = listenClientURLs.first(where: \.isSecure), listenPeerURLs.contains(where: \.isSecure),
             certificateFile.isEmpty, keyFile.isEmpty, !autoTLS, peerTLS.certificateFile.isEmpty, !peerTLS.isAutomatic
         else { return }
+
         if Self.isOfSetUpHost(directory) {
             throw ConfigurationError(
                 "\(directory) has lost member/pki: mount its disk. If the disk is lost, run `martletctl invite --replace "
@@ -108,6 +118,7 @@ extension ServerConfiguration {
             ("--discovery-srv", !discovery.domain.isEmpty), ("--discovery-token", !discovery.token.isEmpty),
             ("an --initial-cluster of several", (try? InitialCluster(parsing: initialCluster))?.names.count ?? 0 > 1),
         ]
+
         guard let flag = conflicts.first(where: \.1)?.0 else { return }
         throw ConfigurationError(
             "\(cause) cannot be combined with \(flag): such a cluster issues its own certificates, one member creates "

@@ -6,12 +6,14 @@ import NIOCore
 
 /// Combinations of settings that protect less, or do less, than they seem to.
 extension ServerConfiguration {
-    /// How a client can pass for a member; nil if it cannot. Reads the CA files.
+    /// The way in which a client could impersonate a member; nil if there is none. Reads the CA files.
     var peerPortGap: PeerPortGap? {
         // With a CA of the cluster's own, peers are admitted by their keys.
         guard pki == nil, !trustedCAFile.isEmpty, listenClientURLs.contains(where: \.isSecure) else { return nil }
+
         let needsNoCertificate = listenPeerURLs.contains { !$0.isLocal && !($0.isSecure && verifiesPeers) }
         if needsNoCertificate { return .noCertificate }
+
         guard verifiesPeers, listenPeerURLs.contains(where: \.isSecure), peerTLS.allowedCommonNames.isEmpty,
             peerTLS.allowedHostnames.isEmpty,
             (try? TLSRehearsal.trusts(peerTLS.trustedCAFile, authoritiesOf: trustedCAFile)) == true
@@ -35,12 +37,14 @@ extension ServerConfiguration {
         func idle(_ flags: KeyValuePairs<String, Bool>, if isIdle: Bool, _ reason: String) {
             for (name, isGiven) in flags where isGiven && isIdle { texts.append("--\(name) has no effect\(reason)") }
         }
+
         if let url = (listenClientURLs + listenClientHTTPURLs).first(where: { !$0.isSecure }) {
             idle(["trusted-ca-file": !trustedCAFile.isEmpty], if: true, " on \(url): its clients need no certificate")
         }
         if let url = listenPeerURLs.first(where: { !$0.isSecure }) {
             idle(["peer-trusted-ca-file": verifiesPeers], if: true, " on \(url): its peers need no certificate")
         }
+
         idle(
             [
                 "client-crl-file": !clientCRLFile.isEmpty, "client-cert-allowed-cn": !clientAllowedCommonNames.isEmpty,
@@ -53,9 +57,11 @@ extension ServerConfiguration {
                 "peer-cert-allowed-hostname": !peerTLS.allowedHostnames.isEmpty,
                 "peer-client-cert-auth": peerTLS.clientCertificateAuth,
             ], if: !verifiesPeers, " on the peer port: it needs --peer-trusted-ca-file and --peer-cert-file")
+
         idle(["auto-tls": autoTLS], if: !certificateFile.isEmpty, ": --cert-file is given")
         idle(
             ["peer-auto-tls": peerTLS.isAutomatic], if: !peerTLS.certificateFile.isEmpty, ": --peer-cert-file is given")
+
         idle(
             ["log-rotation-config-json": logRotation != LogRotation()], if: !rotatesLog,
             " without --enable-log-rotation")

@@ -65,9 +65,9 @@ package struct ServerConfiguration: Sendable {
     package var quotaBytes: Int64 = 2 << 30
     package var maxTxnOperations = 128
     package var maxRequestBytes = 1_572_864
-    /// Nil: the transport's default.
+    /// The limit of streams for each connection; nil for the transport's default.
     package var maxConcurrentStreams: UInt32?
-    /// 0: the number follows the processors.
+    /// The number of event loops; 0 to derive it from the number of processors.
     package var eventLoops: Int = 0
     package var keepaliveMinSeconds = 5.0
     package var keepaliveIntervalSeconds = 7200.0
@@ -153,7 +153,7 @@ package struct ServerConfiguration: Sendable {
 /// An error in the settings: one line that says what is allowed.
 package struct ConfigurationError: Error, CustomStringConvertible {
     package let description: String
-    /// The command line cannot be parsed.
+    /// True if the command line cannot be parsed.
     package let isUsage: Bool
 
     package init(_ description: String, isUsage: Bool = false) {
@@ -177,9 +177,11 @@ extension ServerConfiguration {
             throw ConfigurationError(
                 "--election-timeout[\(electionMilliseconds)ms] is too long, and should be set less than 50000ms")
         }
+
         if rotatesLog, logOutputs.count(where: \.isFile) != 1 {
             throw ConfigurationError("--log-outputs requires a single file path when --enable-log-rotation is set")
         }
+
         try discovery.validate(hasInitialCluster: !initialCluster.isEmpty)
         try validateTLS()
         try peerTLS.validate(isNeeded: (listenPeerURLs + initialAdvertisePeerURLs).contains { $0.isSecure })
@@ -202,6 +204,7 @@ extension ServerConfiguration {
         if clientCertificateAuth, trustedCAFile.isEmpty {
             throw ConfigurationError("--client-cert-auth needs --trusted-ca-file")
         }
+
         let versions = ["", "TLS1.2", "TLS1.3"]
         guard versions.contains(tlsMinimumVersion), versions.contains(tlsMaximumVersion) else {
             throw ConfigurationError("--tls-min-version and --tls-max-version take TLS1.2 or TLS1.3")
@@ -209,6 +212,7 @@ extension ServerConfiguration {
         if tlsMaximumVersion == "TLS1.2", tlsMinimumVersion == "TLS1.3" {
             throw ConfigurationError("--tls-min-version must not be higher than --tls-max-version")
         }
+
         if tlsMinimumVersion == "TLS1.3", !cipherSuites.isEmpty {
             throw ConfigurationError("--cipher-suites cannot be chosen when --tls-min-version is TLS1.3")
         }

@@ -14,6 +14,7 @@ extension FlagTable {
 
             """
         for (title, flags) in groups { text += "\n\(title):\n" + flags.map(help).joined() }
+
         text += "\nAccepted for compatibility with etcd, without effect:\n"
         var reasons: [String] = []
         var names: [String: [String]] = [:]
@@ -22,6 +23,7 @@ extension FlagTable {
             if names[reason] == nil { reasons.append(reason) }
             names[reason, default: []].append("--" + flag.name)
         }
+
         for reason in reasons { text += "  \(reason):\n" + wrapped(names[reason] ?? []) }
         return text
     }

@@ -19,16 +19,19 @@ enum Discovery {
         } else {
             return configuration
         }
+
         logger.info("discovered the cluster", metadata: ["initial-cluster": "\(complete.initialCluster)"])
         return complete
     }
 
-    /// Looks up the members, and blocks meanwhile. Every SRV record counts, even if its host has no address yet,
-    /// because all founders must get the same list. Records have no names, so other members are named by their URLs.
+    /// Looks up the members with blocking calls. Every SRV record counts, even if its host has no address yet, because
+    /// all initial members must get the same list. SRV records carry no member names, so the other members are named by
+    /// their URLs.
     private static func clusterInDNS(_ configuration: ServerConfiguration) throws -> String {
         let dns = configuration.discovery
         let records = try NameLookup.servers(of: .peers, name: dns.serviceName, domain: dns.domain)
         let urls = Set(records.map(\.url)).sorted { $0.description < $1.description }
+
         let own = urls.filter { url in
             configuration.initialAdvertisePeerURLs.contains { ServerURL.areEqual([$0], [url], timeout: .zero) }
         }
@@ -40,6 +43,7 @@ enum Discovery {
         guard own.count == 1 else {
             throw ConfigurationError("several SRV records lead to this member, but each counts as a member: \(own)")
         }
+
         return urls.map { "\($0 == own[0] ? configuration.name : $0.description)=\($0)" }.joined(separator: ",")
     }
 }

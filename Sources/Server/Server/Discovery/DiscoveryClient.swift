@@ -32,6 +32,7 @@ final class DiscoveryClient {
         self.flags = flags
         self.group = group
         self.logger = logger
+
         let urls = try flags.urls()
         var settings = TLSConfiguration.client(
             trustedCAFile: flags.trustedCAFile.nonEmpty, certificateFile: flags.certificateFile.nonEmpty,
@@ -84,6 +85,7 @@ final class DiscoveryClient {
                     "retry connecting to discovery service",
                     metadata: ["endpoint": "\(urls[0])", "error": "\(error.message)"])
             }
+
             disconnect()
             urls.append(urls.removeFirst())
             try await Task.pause(for: delay)
@@ -93,6 +95,7 @@ final class DiscoveryClient {
 
     private func connected() async throws(RPCStatus) -> RPCChannel {
         if let channel { return channel }
+
         var settings = ClientConfiguration()
         settings.connectTimeout = TimeAmount(Duration.seconds(flags.dialSeconds))
         let url = urls[0]
@@ -100,6 +103,7 @@ final class DiscoveryClient {
             to: url.address, on: group, configuration: settings,
             security: url.isSecure ? tls.map { .client($0, serverName: url.host) } : nil)
         self.channel = channel
+
         metadata = try await token(from: channel).map { [("token", $0)] } ?? []
         return channel
     }
@@ -107,9 +111,11 @@ final class DiscoveryClient {
     /// Authenticates and returns the token. Returns nil if no user is configured or the service has no authentication.
     private func token(from channel: RPCChannel) async throws(RPCStatus) -> String? {
         if flags.user.isEmpty { return nil }
+
         let name = flags.password.isEmpty ? String(flags.user.prefix { $0 != ":" }) : flags.user
         let password = flags.password.nonEmpty ?? String(flags.user.dropFirst(name.count + 1))
         let request = AuthenticateRequest(name: Bytes(utf8: name), password: Bytes(utf8: password)).encoded()
+
         do throws(RPCStatus) {
             let answer = try await channel.unary(
                 RPCPath("/etcdserverpb.Auth/Authenticate"), request.array, deadline: deadline)

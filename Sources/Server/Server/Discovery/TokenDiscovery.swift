@@ -24,9 +24,11 @@ struct TokenDiscovery {
         guard configuration.initialClusterState == .new else {
             throw ConfigurationError("--discovery-token only bootstraps a cluster: use --initial-cluster to join one")
         }
+
         let token = configuration.discovery.token
         let id = ClusterIdentity.memberID(
             peerURLs: configuration.initialAdvertisePeerURLs.map(\.description), token: token, sha1: Digest.sha1)
+
         service = try DiscoveryClient(configuration.discovery, group: group, logger: logger)
         self.logger = logger
         directory = "/_etcd/registry/" + token.split(separator: "/").joined(separator: "/")
@@ -40,6 +42,7 @@ struct TokenDiscovery {
         defer { service.disconnect() }
         let size = try await size()
         var reported = 0
+
         while true {
             let members = try await members().prefix(size)
             let others = members.filter { $0.key != ownKey }
@@ -48,14 +51,17 @@ struct TokenDiscovery {
                 let key = shown(twin.key)
                 throw ConfigurationError("discovery: \(key) has the name \"\(name)\" too: choose another --name")
             }
+
             guard members.contains(where: { $0.key == ownKey && $0.value == ownValue }) else {
                 try await service.put(ownKey, ownValue)
                 try await Task.pause(for: Self.pollInterval)
                 continue
             }
+
             if members.count == size, Set(members.map { $0.value.prefix { $0 != "=" } }).count == size {
                 return members.map(\.value).joined(separator: ",")
             }
+
             if members.count != reported {
                 logger.info(
                     "waiting for peers from discovery service",
@@ -77,7 +83,7 @@ struct TokenDiscovery {
         return size
     }
 
-    /// A key as a message may show it. Whoever has the token can register a member.
+    /// Returns a key with the token hidden, for messages. Anyone who has the token can register a member.
     private func shown(_ key: String) -> String { "/_etcd/registry/TOKEN" + key.dropFirst(directory.count) }
 
     /// The registered members, the oldest first.

@@ -33,7 +33,7 @@ struct ClientListeners {
     let loops: [NIOLoopBound<ClientLoop>]
     let addresses: [SocketAddress]
 
-    /// Makes the event loops' services, and listens.
+    /// Creates the services of each event loop, and opens the listeners.
     ///
     /// - Throws: `StartError`, `StoreError`.
     static func open(
@@ -44,12 +44,14 @@ struct ClientListeners {
         let collector = MetricsCollector(
             configuration: configuration, stateMachine: stateMachine, peers: peers, status: status, metrics: metrics,
             logQueue: context.logQueue, carry: ports.carry)
-        // The first request names the cluster's founding. Machines without a battery boot with the same time again and
-        // again, so the clock could give two foundings one name.
+
+        // The ID of a cluster's first request becomes its bootstrap ID. A machine without a clock battery boots with
+        // the same time again and again, so the clock could give two clusters the same bootstrap ID.
         let firstRequest: UInt64 =
             stateMachine.bootstrap.load(ordering: .acquiring) == 0
             ? .random(in: 0..<1 << 40)
             : RequestID.firstNumber(wallClockMilliseconds: WallClock.nanoseconds() / 1_000_000)
+
         let signal = configuration.servesConsole ? ActivitySignal() : nil
         var loops: [NIOLoopBound<ClientLoop>] = []
         for (index, inbox) in inboxes.loops.enumerated() {
@@ -64,23 +66,27 @@ struct ClientListeners {
             }
             loops.append(try await loop.get())
         }
+
         let monitor = signal.map { signal in
             let source = ConsoleSource(
                 configuration: configuration, stateMachine: stateMachine, status: status, metrics: metrics,
                 peers: peers, inboxes: inboxes, loops: loops)
             return Monitor(source, signal: signal, on: loops[0].eventLoop)
         }
+
         collector.adopt(
             servers: [server],
             watches: loops.map { loop in { loop.eventLoop.submit { loop.value.watches.counters } } })
-        // The first page after a restart tells which counts have begun again.
+        // After a restart, the first collection of the metrics shows which counters were reset.
         if ports.carry.beginAnew() { await collector.refresh() }
+
         for (slot, loop) in zip(ports.slots, loops) {
             try await loop.eventLoop.submit {
                 let loop = loop.value
                 slot.value.fill(server, dispatcher: loop.dispatcher) { responder(configuration, loop, monitor, $0) }
             }.get()
         }
+
         let addresses = try await ports.listen()
         monitor?.start()
         return ClientListeners(
@@ -97,6 +103,7 @@ struct ClientListeners {
                 configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints,
                 issuing: loop.issuing)
         guard let monitor else { return endpoints }
+
         // The console shows keys only where gRPC or the gateway would show them too.
         let servesKeys =
             listener == ListenerName.client || (listener == ListenerName.clientHTTP && configuration.servesJSON)
@@ -112,12 +119,14 @@ struct ClientListeners {
     ) {
         let (server, first) = (ports.server, loops[0])
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
+
         first.eventLoop.execute {
             let publication = Publication(
                 stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs,
                 key: configuration.pki?.keyDigest ?? [])
             let stateToFound: StateMachine? = configuration.backup.isOn ? stateMachine : nil
             let peerURLs = configuration.initialAdvertisePeerURLs.map(\.description).sorted()
+
             Publisher(
                 publication: publication, requests: first.value.requests, stateToFound: stateToFound,
                 lonePeerURLs: configuration.pki?.hasOwnPeerURLs == true ? peerURLs : nil, stateMachine: stateMachine
@@ -133,7 +142,7 @@ struct ClientListeners {
         }
     }
 
-    /// Takes the services away from the connections, which stay open for the member's next services.
+    /// Detaches the services from the connections, which stay open while the member restarts.
     func withdraw() async {
         await metrics.refresh()
         for slot in ports.slots {
@@ -142,8 +151,8 @@ struct ClientListeners {
         await metrics.finish()
     }
 
-    /// Fails all waiting requests, and lets go of the services. Called when they get no more calls, after the end of
-    /// the owners' threads.
+    /// Fails all waiting requests, and releases the services. Call it after the owners' threads have stopped, when the
+    /// services get no more calls.
     func finish() async {
         await metrics.finish()
         try? await monitor?.stop().get()
@@ -164,6 +173,7 @@ struct ClientListeners {
             (configuration.listenClientHTTPURLs, ListenerName.clientHTTP, false),
             (configuration.listenMetricsURLs, ListenerName.metrics, false),
         ]
+
         for (urls, name, isGRPC) in listeners {
             do throws(ListenError) {
                 addresses += try await server.listen(
@@ -180,6 +190,7 @@ struct ClientListeners {
         _ configuration: ServerConfiguration, logger: Logger, rejections: RejectionLog
     ) throws -> PipelineSecurity? {
         guard let files = try certificateFiles(configuration) else { return nil }
+
         var tls = TLSConfiguration.server(
             certificateFile: files.certificate, keyFile: files.key,
             trustedCAFile: configuration.trustedCAFile.isEmpty ? nil : configuration.trustedCAFile)
@@ -189,6 +200,7 @@ struct ClientListeners {
         tls.revocationListFile = configuration.clientCRLFile.isEmpty ? nil : configuration.clientCRLFile
         tls.allowedHostnames = configuration.clientAllowedHostnames
         tls.allowedCommonNames = configuration.clientAllowedCommonNames
+
         let source: TLSContextSource
         do {
             try tls.validate()
@@ -205,6 +217,7 @@ struct ClientListeners {
                     }
                 })
         } catch { throw StartError("\(error)") }
+
         return PipelineSecurity(
             install: { channel in
                 let client = channel.remoteAddress
@@ -225,6 +238,7 @@ struct ClientListeners {
     ) throws -> (certificate: String, key: String)? {
         if !configuration.certificateFile.isEmpty { return (configuration.certificateFile, configuration.keyFile) }
         guard configuration.autoTLS else { return nil }
+
         let hosts = configuration.listenClientURLs.compactMap(\.host).filter { !$0.isEmpty }
         do {
             let directory = configuration.effectiveDataDirectory + "/fixtures"
@@ -241,15 +255,18 @@ struct ClientListeners {
         var transport = MartletTransport.ServerConfiguration()
         transport.reusesPort = configuration.reusesPort
         transport.connectionsMax = DescriptorLimit.clientConnectionsMax(under: DescriptorLimit.current)
+
         transport.onTrouble = { trouble in
             logger.warning("cannot accept client connections", metadata: ["reason": "\(trouble)"])
         }
         transport.onRejection = { rejections.note($0, $1) }
         transport.onMemoryRelief = { rejections.noteRelief(count: $0, bytes: $1) }
+
         let slowCalls = SlowCallLog(logger: logger)
         transport.slowCallTime = .microseconds(Int64(configuration.slowCallSeconds * 1e6))
         transport.onSlowCall = { slowCalls.note($0) }
         transport.measuresHandling = configuration.metricsLevel == .extensive
+
         transport.limits.receivedMessageBytesMax = configuration.maxRequestBytes + (512 << 10)
         // A message is larger in JSON: base64 adds a third, and the field names add more.
         transport.limits.httpBodyBytesMax = transport.limits.receivedMessageBytesMax / 3 * 4 + (64 << 10)
@@ -257,6 +274,7 @@ struct ClientListeners {
         transport.limits.inboundBufferedBytesMax += transport.limits.httpBodyBytesMax
         transport.limits.concurrentStreamsMax =
             configuration.maxConcurrentStreams ?? transport.limits.concurrentStreamsMax
+
         transport.keepalive.minimumPingInterval = .nanoseconds(Int64(configuration.keepaliveMinSeconds * 1e9))
         transport.keepalive.interval = .nanoseconds(Int64(configuration.keepaliveIntervalSeconds * 1e9))
         transport.keepalive.timeout = .nanoseconds(Int64(configuration.keepaliveTimeoutSeconds * 1e9))

@@ -24,18 +24,18 @@ struct LoopServices {
     let auth: AuthService
 }
 
-/// One event loop that serves clients. Makes its services, passes them the contents of the loop's inbox, and calls
-/// their timers.
+/// One event loop that serves clients. It creates the loop's services, passes them the contents of the loop's inbox,
+/// and runs their timers.
 ///
 /// Owner: the event loop.
 final class ClientLoop {
     let requests: LoopRequests
-    /// Answers requests that other members forward to this one as the leader.
+    /// Responds to the requests that other members forward to this one as the leader.
     let leaderResponses: LeaderResponses
     let watches: LoopWatches
     let dispatcher: LoopDispatcher
     let endpoints: HTTPEndpoints
-    /// Both nil unless the cluster has a CA of its own.
+    /// This property and `joins` are nil unless the cluster has its own CA.
     let issuing: IssuingEndpoints?
     let joins: JoinService?
     let consoleKeys: ConsoleEndpoints.KeyAccess
@@ -52,7 +52,7 @@ final class ClientLoop {
     private let store: Store
     /// Calls `tick`, and keeps the loop's services alive until `stop`.
     private var timer: Scheduled<Void>?
-    /// At most a tenth of the interval of progress notifications.
+    /// A tenth of the interval of progress notifications, limited to between 20 and 500 ms.
     private let tickInterval: TimeAmount
 
     /// - Parameters:
@@ -67,6 +67,7 @@ final class ClientLoop {
         let (logger, failStop) = (context.logger, context.failStop)
         let (store, identity) = (stateMachine.store, stateMachine.identity)
         let (raft, applied, disks) = (status.raft, status.applied, status.disks)
+
         let alarms = ActiveAlarms(stateMachine: stateMachine, disks: disks)
         let version = ClusterVersion(stateMachine: stateMachine)
         let electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
@@ -76,11 +77,13 @@ final class ClientLoop {
             auth: stateMachine.auth, tokens: tokens, acceptsCertificates: configuration.clientCertificateAuth,
             applied: applied)
         let work = LongWork(eventLoop: inbox.eventLoop)
+
         self.inbox = inbox
         self.reads = reads
         self.store = store
         self.activity = activity
         tickInterval = .milliseconds(Int64(min(max(configuration.watchProgressNotifySeconds * 100, 20), 500)))
+
         requests = LoopRequests(
             eventLoop: inbox.eventLoop, identities: identities,
             limits: RequestLimits(
@@ -93,6 +96,7 @@ final class ClientLoop {
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
+
         let membership = MembershipChanges(
             requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,
             raft: raft, peers: peers, metrics: metrics)
@@ -102,12 +106,14 @@ final class ClientLoop {
         let leader = LeaderRequests(
             eventLoop: inbox.eventLoop, own: identity.memberID, raft: raft, peers: peers, answers: leaderResponses,
             growth: GrowthGuard(configuration, stateMachine), timeout: requests.timeout)
+
         issuing = configuration.pki.map { IssuingEndpoints(pki: $0, stateMachine: stateMachine, logger: logger) }
         joins = configuration.pki.map { [requests] in
             JoinService(
                 eventLoop: inbox.eventLoop, pki: $0, settings: FollowedSettings(configuration), requests: requests,
                 leader: leader, membership: membership, peers: peers, logger: logger)
         }
+
         let admission = WriteAdmission(
             requests: requests, member: identity.memberID, quota: SpaceQuota(bytes: configuration.quotaBytes),
             status: status, refusals: metrics.proposalsFailed, logger: logger)
@@ -145,6 +151,7 @@ final class ClientLoop {
             auth: AuthService(
                 requests: requests, authorization: authorization, tokens: tokens,
                 passwords: PasswordHasher(cost: configuration.bcryptCost), headers: headers))
+
         dispatcher = LoopDispatcher(
             services: services, authorization: authorization, requests: requests, leaderBound: leaderBound, raft: raft,
             applied: applied, activity: activity)
@@ -153,6 +160,7 @@ final class ClientLoop {
         endpoints = HTTPEndpoints(
             requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
             clusterVersion: version, metrics: metrics, collector: collector)
+
         inbox.whenFilled { [unowned self] in receive() }
         scheduleTick()
     }
@@ -164,6 +172,7 @@ final class ClientLoop {
         var options = WatchConfiguration()
         options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
         options.fragmentBytesMax = configuration.maxRequestBytes + (512 << 10)
+
         let (store, identity, raft) = (stateMachine.store, stateMachine.identity, status.raft)
         return LoopWatches(
             inbox: inbox, work: work, store: store, reads: reads, configuration: options, applied: status.applied,
@@ -196,6 +205,7 @@ final class ClientLoop {
         // A busy loop takes `stop` and a due tick in one batch, and the cancellation then comes too late. A new timer
         // would keep these services and their store for ever.
         guard timer != nil else { return }
+
         scheduleTick()
         requests.tick()
         reads.tick()

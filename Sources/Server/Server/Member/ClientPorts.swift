@@ -5,8 +5,8 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// The listeners for clients and probes, their connections, and the event loops and metrics behind them. They last as
-/// long as the process, while the member restarts to replace its store. A kubelet would kill a member whose probes fail.
+/// The listeners for clients and probes, with their connections, event loops and metrics. They last as long as the
+/// process, even when the member restarts to replace its store, because a kubelet kills a member whose probes fail.
 ///
 /// Any thread.
 final class ClientPorts: Sendable {
@@ -34,6 +34,7 @@ final class ClientPorts: Sendable {
             }
             slots.append(try await slot.get())
         }
+
         let byLoop = Dictionary(uniqueKeysWithValues: slots.map { (ObjectIdentifier($0.eventLoop), $0) })
         server = try await GRPCServer.make(
             group: group,
@@ -46,6 +47,7 @@ final class ClientPorts: Sendable {
                 }
                 return byLoop[ObjectIdentifier(eventLoop)]!.value.responder(listener: listener)
             })
+
         self.group = group
         self.carry = carry
         self.slots = slots
@@ -60,6 +62,7 @@ final class ClientPorts: Sendable {
     @discardableResult
     func listen() async throws -> [SocketAddress] {
         if let bound = addresses.withLock({ $0 }) { return bound }
+
         let bound = try await ClientListeners.listen(server, security, configuration, logger)
         addresses.withLock { $0 = bound }
         return bound

@@ -7,7 +7,8 @@ extension RaftError {
 }
 
 extension RepairRules.RepairRefusal {
-    /// A comparison of states can begin a repair before Raft has met the other history. The advice is the same.
+    /// Returns the same advice as `RaftError.stopReason`. A comparison of states can start a repair before Raft has
+    /// noticed that the leader has a different history.
     func stopReason(_ remedies: Remedies) -> String {
         let cause: String = self == .otherFounding ? ", which was bootstrapped again with the same members" : ""
         return "the store is not repaired, because \(self)\(cause): \(lostWritesAdvice(remedies))"

@@ -8,8 +8,8 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Keeps one voter to one process while a member runs. It acts on `AddressSurvey` for this member, and on `OldMachine`
-/// for its peers. `IdentityMonitor` passes on the introductions. Any thread.
+/// Ensures that only one process acts as each voter. It applies the rules of `AddressSurvey` to this member, and those
+/// of `OldMachine` to its peers. `IdentityMonitor` supplies the introductions. Any thread may use it.
 final class DuplicateMonitor: Sendable {
     /// An old machine that keeps running introduces itself every 20 seconds, which renews the proof.
     private static let proofLifetime = TimeAmount.seconds(60)
@@ -64,11 +64,12 @@ final class DuplicateMonitor: Sendable {
         restartIfNeeded(after: survey, mayPredateMove: mayPredateMove)
     }
 
-    /// Restarts the member if it must stop or recover. The start asks again, and only the start refuses.
+    /// Restarts the member if it must stop or recover. The start repeats the survey, and only the start refuses to run.
     func checkAddress(of own: MemberIntroduction) {
         guard !own.cluster.others.isEmpty else { return }
 
-        // A leader that appears during the survey does not excuse the disk.
+        // `mayPredateMove` is captured now, because a leader that appears during the survey does not prove that the
+        // disk is current.
         checks.run(.ownAddress) { [self, mayPredateMove] in
             let empty = AddressSurvey(own, stored: storedAddress)
             let survey: AddressSurvey = await questions.complete(empty, timeout: PeerQuestions.joinTimeout)

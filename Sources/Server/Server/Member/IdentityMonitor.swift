@@ -11,15 +11,18 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Lets a running member meet whoever is at a URL that it has recorded, and whoever calls it, and carries out what
-/// `Meeting` decides. Any thread.
+/// Detects that this member is a stale copy, was removed or replaced, or belongs to a cluster that has split.
+///
+/// In periodic rounds, the monitor exchanges introductions with the processes at the recorded peer URLs. It does the
+/// same with every process that calls. `Meeting` compares the two introductions, and the monitor restarts the member or
+/// reports the split. Any thread may use it.
 final class IdentityMonitor: Sendable {
     /// The least time between two rounds.
     private static let pauseMin = TimeAmount.seconds(1)
-    /// The time between two rounds of visits in the first minute, and while a split is suspected.
+    /// The time between two rounds in the first minute, and while a split is suspected.
     private static let busyInterval = TimeAmount.seconds(5)
     private static let busyTime = TimeAmount.seconds(60)
-    /// With the time that a split needs to be confirmed, this stays below a minute.
+    /// The time between two rounds otherwise. It is short enough for a split to be confirmed within a minute.
     private static let quietInterval = TimeAmount.seconds(20)
 
     private struct Running {
@@ -36,7 +39,7 @@ final class IdentityMonitor: Sendable {
     private let questions: PeerQuestions
     private let checks: PacedChecks<StartQuestion>
     let duplicates: DuplicateMonitor
-    /// The own recorded URLs that have led back to this process.
+    /// The peer URLs that are known to lead to this process. The rounds do not dial them.
     private let ownURLs: Mutex<Set<String>>
     private let running = Mutex<Running?>(nil)
 
@@ -52,12 +55,14 @@ final class IdentityMonitor: Sendable {
         duplicates = DuplicateMonitor(context, opened, questions: questions)
     }
 
+    /// This member's current description of itself.
     var standing: MemberIntroduction {
         let (machine, raft) = (context.stateMachine, context.status.raft)
-        // Read before the members, so that they are at least as new.
+        // These two values are read before the members, so that the list of members is at least as recent.
         let leadsAlone: Bool = raft.servesReadsLocally.load(ordering: .acquiring)
         let index = LogIndex(context.status.applied.appliedIndex.load(ordering: .acquiring))
         let state: PublishedState = machine.published.withLock { $0 }
+
         var standing = MemberIntroduction(
             ofThisProcess: Membership(
                 clusterID: machine.identity.clusterID, memberID: machine.identity.memberID,
@@ -81,7 +86,7 @@ final class IdentityMonitor: Sendable {
             && context.stateMachine.store.currentRevision <= 1
     }
 
-    /// Begins the rounds of visits. Call it before the network listens.
+    /// Starts the periodic rounds. Call it before the network listens.
     func start(_ peers: PeerNetwork, learn: @escaping @Sendable ([ClusterMember]) -> Void) {
         let rounds = Task { [self] in
             let quietAt: NIODeadline = .now() + Self.busyTime
@@ -89,11 +94,13 @@ final class IdentityMonitor: Sendable {
             while (try? await Task.pause(for: .nanoseconds(pause.nanoseconds))) != nil, !Task.isCancelled {
                 let began: NIODeadline = .now()
                 await meetAll(peers)
+
                 let isBusy: Bool = began < quietAt || context.metrics.start.suspectsSplit
                 let next: NIODeadline = began + (isBusy ? Self.busyInterval : Self.quietInterval)
                 pause = max(Self.pauseMin, next - .now())
             }
         }
+
         running.withLock { $0 = Running(rounds: rounds, network: peers, learn: learn) }
     }
 
@@ -120,62 +127,70 @@ final class IdentityMonitor: Sendable {
         callBack(theirs, at: caller.urls.map(\.description), expected: caller.called)
     }
 
-    /// Answers a member that describes itself. One without a certificate learns nothing, unless it is kin.
+    /// Responds to another member's introduction with this member's. A caller without a certificate is refused unless
+    /// its cluster is related to this one.
     ///
-    /// - Parameter isLinked: true if it takes this member for its peer.
+    /// - Parameter isLinked: true if the caller regards this member as its peer.
     func respond(_ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false) -> Result<
         Bytes, RPCStatus
     > {
         guard let other = MemberIntroduction(decoding: body) else {
             return .failure(RPCStatus(.invalidArgument, "not a call of a member"))
         }
+
         let urls: [String] = other.cluster.own?.peerURLs ?? []
         let own: MemberIntroduction = standing
         var place: String = urls.first ?? "an unknown address"
-        // A copy names the URL of its original.
+        // A copy of this member names this member's own URL, so only its source address identifies it.
         if let address, own.cluster.own?.peerURLs.contains(place) == true { place = address }
+
         if met(other, at: place, contact) == .strangers, contact == .anonymous {
             return .failure(RPCStatus(.permissionDenied, "the caller has no certificate"))
         }
+
         if contact != .anonymous { duplicates.checkCaller(other, at: own) }
         if isLinked { callBack(other.cluster, at: urls, expected: own.cluster.memberID) }
         return .success(own.encoded)
     }
 
-    /// A caller's word stops nobody. So a member that may have to give way, or that may have missed the addition of its
-    /// leader, dials the caller's URLs itself.
+    /// Dials the URLs of an unknown caller, because a caller's own claim is not enough to stop a member. This is needed
+    /// only if this member runs alone and may be stale, or if it may have missed the addition of its leader.
     private func callBack(_ caller: Membership, at urls: [String], expected: MemberID) {
         let own: MemberIntroduction = standing
         let isPeer: Bool =
             caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
         guard !isPeer, own.isAlone || !own.knowsLeader else { return }
+
         checks.run(.callers) { [self] in
             for url in urls where await dial(url, expected: expected) { return }
         }
     }
 
-    /// Two processes with one member ID take each other's connections. The one that is not at the recorded address ends.
+    /// Checks which process responds at this member's recorded URLs. Two processes with one member ID break each
+    /// other's connections, and the process that is not at the recorded address must stop.
     func connectionBroke() {
         checks.run(.ownAddress) { [self] in
             for url in standing.cluster.own?.peerURLs ?? [] where await dial(url) { return }
         }
     }
 
-    /// Handles the refusal of a restored member, which is all that release 0.5 tells of its ancestors. The link has
-    /// found that member's key at its URL.
+    /// Handles a peer that refuses this member because the peer was restored. Release 0.5 reveals its ancestors only
+    /// through this refusal. The link has already verified the peer's key at its URL.
     func bootstrapRestored(_ id: MemberID) {
         let own: MemberIntroduction = standing
         guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
             return
         }
+
         var other = MemberIntroduction(Membership(clusterID: 0, memberID: id, members: []))
         other.ancestors = [own.history]
         met(other, at: url, .dialled(url, key: member.key, expected: .none))
     }
 
-    // MARK: Visits
+    // MARK: Rounds
 
-    /// Meets the peers, whoever is at this member's own URLs, and the members from before a restore or a force.
+    /// Exchanges introductions with the peers, with any process at this member's own URLs, and with the members from
+    /// before a restore or `--force-new-cluster`.
     private func meetAll(_ peers: PeerNetwork) async {
         let cluster: Membership = standing.cluster
         let linked: [MemberID] = peers.statuses().filter(\.isConnected).map(\.member)
@@ -185,12 +200,13 @@ final class IdentityMonitor: Sendable {
             cluster.members.filter { !linked.contains($0.id) }.flatMap(\.peerURLs)
             + former.filter { !recorded.contains($0) }
         let known: Set<String> = ownURLs.withLock { $0 }
+
         await withDiscardingTaskGroup { tasks in
             for member in cluster.members where linked.contains(member.id) {
                 tasks.addTask { await self.meet(member, over: peers) }
             }
             for url in urls where !known.contains(url) {
-                // The default URL is that of every member that expects no peers.
+                // Every member that expects no peers has the default URL, so that URL identifies no member.
                 guard (try? ServerURL(url))?.isDefaultPeerURL == false else { continue }
                 tasks.addTask { await self.dial(url, isFormer: !recorded.contains(url)) }
             }
@@ -201,15 +217,17 @@ final class IdentityMonitor: Sendable {
         let response: Bytes? = try? await peers.call(
             to: member.id, method: PeerCallKind.meet.number, body: standing.encoded, timeout: PeerQuestions.joinTimeout)
         guard let other = response.flatMap(MemberIntroduction.init(decoding:)) else { return }
+
         duplicates.checkResponse(other, to: standing)
         if met(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
     }
 
-    /// Returns whether a member has answered.
+    /// Exchanges introductions with the process at a URL. Returns whether a member has responded.
     @discardableResult
     private func dial(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
         let found = await questions.meet(at: url, as: standing, expected: expected, isAnonymous: isFormer)
         guard let (other, contact) = found else { return false }
+
         if other.process == MemberIntroduction.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
         if contact.isDialled { duplicates.checkResponse(other, to: standing) }
         if met(other, at: url, contact) == .together { learnMembers(of: other) }
@@ -218,7 +236,7 @@ final class IdentityMonitor: Sendable {
 
     // MARK: Verdicts
 
-    /// Takes this member's standing only now, so that it is not older than the other's.
+    /// Acts on another member's introduction. This member's own is built only now, so that it is not the older one.
     @discardableResult
     private func met(_ other: MemberIntroduction, at place: String, _ contact: Meeting.Contact) -> Meeting {
         let own: MemberIntroduction = standing
@@ -233,28 +251,32 @@ final class IdentityMonitor: Sendable {
         case .givesWay(.displaced(let cluster)): context.requestRestart(.met(cluster))
         case .split(let kinship): report(other, kinship, at: place)
         case .together, .strangers, .apart:
-            // Whoever calls may name any URL, so only a member of the family can end a suspicion.
+            // A caller can name any URL, so an unrelated caller cannot clear the suspicion of a split.
             if meeting != .strangers || contact.isDialled { context.metrics.start.forgetRival(at: place) }
         }
         return meeting
     }
 
-    /// A member that has missed the addition of its leader cannot answer it, and would never catch up. With join tokens,
-    /// only a member whose key is recorded can vouch for the keys of others (`MemberUpkeep`).
+    /// Adopts a peer's list of members. A member that has missed the addition of its leader cannot respond to it, and
+    /// would never catch up. With join tokens, `MemberUpkeep` does this instead, because only a member with a recorded
+    /// key can vouch for the keys of others.
     private func learnMembers(of peer: MemberIntroduction) {
         let own: MemberIntroduction = standing
         guard context.configuration.pki == nil, !own.knowsLeader, !own.cluster.others.isEmpty,
             peer.cluster.members.contains(where: { $0.id == own.cluster.memberID })
         else { return }
+
         running.withLock { $0 }?.learn(peer.cluster.members)
     }
 
     private func report(_ other: MemberIntroduction, _ kinship: Meeting.ClusterRelation, at place: String) {
         let name: String = other.cluster.own?.name.nonEmpty ?? "member \(other.cluster.memberID)"
         let rival = SplitClusterMember(name: name, place: place, kinship: kinship.rawValue)
-        // Real peers name different leaders until the one that is behind has timed out.
+
+        // Members of one cluster can name different leaders until the election timer of the stale member expires.
         let patience = TimeAmount.milliseconds(3 * Int64(max(1000, context.configuration.electionMilliseconds)))
         guard context.metrics.start.noteRival(rival, confirmedAfter: patience) else { return }
+
         context.logger.error(
             "another cluster that descends from the same data serves too: `martletctl doctor` says what to do",
             metadata: ["name": "\(rival.name)", "at": "\(rival.place)", "it-is": "\(rival.kinship)"])
@@ -262,7 +284,7 @@ final class IdentityMonitor: Sendable {
 }
 
 extension MemberIntroduction {
-    /// False also for a leader whose addition this member has missed.
+    /// Whether the leader is among the known members. It is not if this member has missed the leader's addition.
     fileprivate var knowsLeader: Bool { cluster.members.contains { $0.id == leader } }
 }
 

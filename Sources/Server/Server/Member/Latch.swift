@@ -11,7 +11,7 @@ final class Latch: Sendable {
         signal.raise()
     }
 
-    /// Waits until the latch is open or the time is over. Returns whether it is open.
+    /// Waits until the latch is open or the timeout expires. Returns whether the latch is open.
     @discardableResult
     func wait(milliseconds: Int) -> Bool {
         let end = Self.now() + milliseconds

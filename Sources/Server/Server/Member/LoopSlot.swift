@@ -5,9 +5,10 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// The place of the member's services on one event loop. It outlives them, as the clients' connections do.
+/// Routes the requests of one event loop to the member's current services. The slot outlives a restart of the member,
+/// as the clients' connections do.
 ///
-/// While the member has no services, because it replaces its store, the slot answers probes and scrapes itself. It
+/// While the member replaces its store, it has no services. The slot then responds to probes and scrapes itself, and
 /// holds all other requests for the next services. Owner: the event loop.
 final class LoopSlot: RPCDispatcher {
     /// Makes the responder of a listener.
@@ -30,7 +31,7 @@ final class LoopSlot: RPCDispatcher {
     private let patience: TimeAmount
     private var makeResponder: Responders?
     private var responders: [String: any HTTPResponder] = [:]
-    /// By the order of arrival.
+    /// The waiting requests, keyed by their sequence number of arrival.
     private var held: [Int: Held] = [:]
     private var arrivals = 0
     private var heldBytes = 0
@@ -49,7 +50,7 @@ final class LoopSlot: RPCDispatcher {
         for number in held.keys.sorted() { take(number)?.resume(dispatcher) }
     }
 
-    /// Lets go of the services, and ends the calls that they work on. Clients repeat these on the same connections.
+    /// Releases the services, and fails their open calls. Clients retry those calls on the same connections.
     func empty(_ server: GRPCServer) {
         (makeResponder, responders) = (nil, [:])
         server.endCalls(on: eventLoop, with: RPCStatus(.stopped))
@@ -60,6 +61,7 @@ final class LoopSlot: RPCDispatcher {
 
     private func hold(bytes: Int, refuse: @escaping () -> Void, resume: @escaping (any RPCDispatcher) -> Void) {
         guard held.count < Self.heldRequestsMax, heldBytes + bytes <= Self.heldBytesMax else { return refuse() }
+
         let number = arrivals
         let timer = eventLoop.assumeIsolated().scheduleTask(in: patience) { [self] in
             if take(number) != nil { refuse() }
@@ -92,6 +94,7 @@ final class LoopSlot: RPCDispatcher {
     func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? {
         var next: (any RPCDispatcher)?
         let stream = DeferredStream(call) { next.take()?.callStarted(call) }
+
         call.pauseReceiving()
         hold(bytes: 0, refuse: { call.fail(RPCStatus(.stopped)) }) { dispatcher in
             next = dispatcher
@@ -133,17 +136,19 @@ final class LoopSlot: RPCDispatcher {
     private func respond(to request: HTTPRequest, at listener: String, _ reply: HTTPReply) {
         let redirect = PathRedirect.response(to: request)
         if redirect == nil, let responder = current(listener) { return responder.respond(to: request, reply: reply) }
+
         if let answer = redirect ?? respondWithoutServices(request) {
             if listener == ClientListeners.ListenerName.metrics || access.admits(request, reply) { reply.send(answer) }
             return
         }
+
         let refuse = { reply.send(HTTPResponse(status: 503, text: Self.reason + "\n")) }
         hold(bytes: request.body.readableBytes, refuse: refuse) { [self] _ in
             if reply.isLive { respond(to: request, at: listener, reply) }
         }
     }
 
-    /// The member is alive but not ready. Returns nil for a request that waits for the services.
+    /// Reports that the member is alive but not ready. Returns nil for a request that must wait for the services.
     private func respondWithoutServices(_ request: HTTPRequest) -> HTTPResponse? {
         let query = HTTPQuery(request.query)
         switch request.path.split(separator: "/").first {

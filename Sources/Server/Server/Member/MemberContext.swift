@@ -4,8 +4,8 @@ import MartletStateMachine
 import NIOCore
 import NIOPosix
 
-/// What all owners and services of a running member share. Any thread. It is a class, because the code that
-/// copies so large a value would be in every type that holds it.
+/// The state that all owners and services of a running member share. Any thread may use it. It is a class, because a
+/// struct of this size would add its copying code to every type that holds it.
 final class MemberContext: Sendable {
     let configuration: ServerConfiguration
     let flags: CheckedFlags
@@ -31,6 +31,7 @@ final class MemberContext: Sendable {
         self.logger = logger
         self.logQueue = logQueue
         self.requestRestart = requestRestart
+
         flags = lasting.flags
         stateMachine = core.stateMachine
         status = MemberStatus(applied: AppliedStatus(AppliedView(core.stateMachine)))

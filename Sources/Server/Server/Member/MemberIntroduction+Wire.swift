@@ -5,21 +5,21 @@ import MartletPrimitives
 import MartletStateMachine
 import MartletWire
 
-/// The message by which members that meet describe themselves: `uint64 cluster_id = 1; uint64 member_id = 2; bytes
-/// members = 3; uint64 founding = 4; uint64 process = 5; bool is_empty = 6; uint64 leader = 7; repeated uint64 removed =
-/// 8; repeated uint64 ancestors = 9; bool is_beside = 10; uint64 index = 11`. Repeated numbers are not packed.
+/// The protobuf encoding of an introduction: `uint64 cluster_id = 1; uint64 member_id = 2; bytes members = 3; uint64
+/// bootstrap = 4; uint64 process = 5; bool is_empty = 6; uint64 leader = 7; repeated uint64 removed = 8; repeated
+/// uint64 ancestors = 9; bool is_beside = 10; uint64 index = 11`. Repeated numbers are not packed.
 extension MemberIntroduction {
-    /// The number of this process.
+    /// A random number that distinguishes this process from another one with the same member ID.
     static let thisProcess: UInt64 = .random(in: 1...UInt64.max)
 
-    /// The standing of this process, as far as its files name its cluster.
+    /// Creates the introduction of this process, with only its cluster and its history filled in.
     init(ofThisProcess cluster: Membership) {
         self.init(cluster)
         process = Self.thisProcess
         history = Ancestor.history(clusterID: cluster.clusterID, bootstrap: cluster.bootstrap)
     }
 
-    /// Returns nil if the answer cannot be read.
+    /// Returns nil if the response cannot be decoded.
     init?(_ answer: MetPeer.Response) {
         switch answer {
         case .standing(let bytes): self.init(decoding: bytes)
@@ -41,6 +41,7 @@ extension MemberIntroduction {
         guard let standing = try? bytes.withUnsafeBytes(Self.read), standing.cluster.memberID != .none else {
             return nil
         }
+
         self = standing
         cluster.hasLeader = leader != .none
         history = Ancestor.history(clusterID: cluster.clusterID, bootstrap: cluster.bootstrap)
@@ -54,6 +55,7 @@ extension MemberIntroduction {
         ]
         for id in removed { numbers.append((8, id.rawValue)) }
         for history in ancestors { numbers.append((9, history)) }
+
         let size: Int = numbers.reduce(0) { $0 + ProtoSize.uint64($1.field, $1.value) }
         return Bytes(count: size + ProtoSize.bytes(3, count: members.count)) { buffer in
             var writer = ProtoWriter(buffer)

@@ -30,6 +30,7 @@ final class MemberOwners: Sendable {
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         backups?.prepare(stateMachine, context.inboxes)
+
         let repair = RepairMonitor(context, attempt: opened.repairAttempt)
         let side = PeerSide(context, opened, repair: repair, timers: group.next())
         let peers = try side.makeNetwork(tls: context.flags.peerTLS, group: group, seed: seed)
@@ -38,6 +39,7 @@ final class MemberOwners: Sendable {
             repair.updateNote()
         }
         repair.updateNote()
+
         comparesAtStart =
             repair.isRepaired
             || configuration.featureGates[.initialCorruptCheck] && StartComparison.isDue(after: opened.core.recovery)
@@ -59,6 +61,7 @@ final class MemberOwners: Sendable {
             return context.logger.info(
                 "waiting for a snapshot from the cluster: clients are served once it has arrived")
         }
+
         side.adopt(loop: front.loops[0])
         let join: @Sendable () -> Void = { [context, backups, repair, peers] in
             front.join(context.configuration, context.stateMachine, context.logger) {

@@ -38,14 +38,14 @@ final class PeerSide: PeerDelegate {
     let identityMonitor: IdentityMonitor
     /// Runs delayed actions. Any event loop.
     private let timers: any EventLoop
-    /// The event loop that answers forwarded requests; nil before clients are served.
+    /// The event loop that handles forwarded requests; nil before clients are served.
     private let loop = Mutex<NIOLoopBound<ClientLoop>?>(nil)
-    /// Answers other members' consoles; nil without a console.
+    /// Supplies this member's report to the consoles of other members; nil without a console.
     private let monitor = Mutex<Monitor?>(nil)
     /// Members whose addition this one has not applied yet, as another member has listed them.
     private let laterMembers = Mutex<[ClusterMember]>([])
-    /// A complete snapshot waits for the restart that installs it. Until then the member takes no other snapshot and
-    /// answers no messages, because its state is out of date.
+    /// True while a complete snapshot waits for the restart that installs it. Until then the member accepts no other
+    /// snapshot and responds to no message, because its state is out of date.
     private let hasSnapshot = Atomic<Bool>(false)
 
     init(_ context: MemberContext, _ opened: OpenedMember, repair: RepairMonitor, timers: any EventLoop) {
@@ -59,6 +59,7 @@ final class PeerSide: PeerDelegate {
         self.repair = repair
         identityMonitor = IdentityMonitor(context, opened, group: timers)
         self.timers = timers
+
         let committed = opened.core.replica.committed
         raft.committed.withLock { $0 = committed }
     }
@@ -87,6 +88,7 @@ final class PeerSide: PeerDelegate {
                 encode: { MessageCodec.encode($0) }, decode: { try MessageCodec.decode($0) })
             peers.reusesPort = configuration.reusesPort
             peers.localAddress = configuration.memberLocalAddress
+
             let network = try PeerNetwork(configuration: peers, group: group, delegate: delegate, logger: logger)
             network.setKeys(of: MemberList.decode(delegate.membersBytes()) ?? [])
             return network
@@ -94,7 +96,7 @@ final class PeerSide: PeerDelegate {
     }
 
     /// Passes the current members to the network, and stops this member if it was removed. Until a joining member has
-    /// its snapshot, it knows the founders only.
+    /// its snapshot, it knows only the initial members.
     ///
     /// - Parameter listed: the members according to another member, which may have applied more changes.
     func publishMembers(to network: PeerNetwork, listed: [ClusterMember] = []) {
@@ -106,6 +108,7 @@ final class PeerSide: PeerDelegate {
                 if !members.contains(where: { $0.id == member.id }) { members.append(member) }
             }
             later = Array(members[known...])
+
             network.setKeys(of: members)
             let guesses: [String] = configuration.guessedPeerURLs(own: identity.memberID, among: members)
             network.setMembers(
@@ -116,6 +119,7 @@ final class PeerSide: PeerDelegate {
                     )
                 })
         }
+
         if isRemoved(identity.memberID) { requestRestart(.removed) }
     }
 
@@ -136,22 +140,26 @@ final class PeerSide: PeerDelegate {
                 tls.keyFile = flags.keyFile.nonEmpty
             }
         } catch { throw StartError("\(error)") }
+
         // A member without a certificate can connect to an https peer that demands none.
         tls.clientCertificateFile = flags.clientCertificateFile.nonEmpty
         tls.clientKeyFile = flags.clientKeyFile.nonEmpty
         tls.trustedCAFile = flags.trustedCAFile.nonEmpty
-        // A forged SRV record can name any host with a public certificate. Like etcd, requires a certificate for the
-        // discovery domain.
+        // A forged SRV record can name any host with a public certificate. As in etcd, the certificate must therefore
+        // be valid for the discovery domain.
         if tls.trustedCAFile == nil { tls.serverName = configuration.discovery.domain.nonEmpty }
+
         tls.requiresClientCertificate = flags.clientCertificateAuth
         tls.allowedCommonNames = flags.allowedCommonNames
         tls.allowedHostnames = flags.allowedHostnames
         tls.revocationListFile = flags.revocationListFile.nonEmpty
         tls.skipsClientSANVerification = flags.skipsClientSANVerification
         tls.admitsByKey = configuration.pki != nil
+
         tls.cipherSuites = configuration.cipherSuites
         tls.minimumVersion = TLSVersion(rawValue: configuration.tlsMinimumVersion) ?? .tls12
         tls.maximumVersion = TLSVersion(rawValue: configuration.tlsMaximumVersion)
+
         guard tls != PeerTLS() else { return tls }
         do throws(PeerError) { try PeerNetwork.check(tls, logger: logger) } catch { throw StartError("\(error)") }
         return tls
@@ -164,7 +172,7 @@ final class PeerSide: PeerDelegate {
         do throws(PeerError) { return try await network.start() } catch { throw StartError("\(error)") }
     }
 
-    /// Sets the event loop that answers forwarded requests. Called once, when clients are served.
+    /// Sets the event loop that handles forwarded requests. It is called once, when clients are served.
     func adopt(loop client: NIOLoopBound<ClientLoop>) { loop.withLock { $0 = client } }
 
     func adopt(monitor new: Monitor?) { monitor.withLock { $0 = new } }
@@ -172,9 +180,10 @@ final class PeerSide: PeerDelegate {
     // MARK: Messages
 
     func received(_ messages: [Message], from member: MemberID) {
-        // The member restarts with a snapshot. An answer now would name the old end of its log, and the leader would
-        // send the whole store again.
+        // The member is about to restart with a snapshot. A response now would name the old end of its log, and the
+        // leader would send the whole store again.
         guard !hasSnapshot.load(ordering: .acquiring) else { return }
+
         for message in messages {
             // A message must name its sender. The exception is a leadership transfer, which names the next leader.
             guard message.from == member || message.type == .transferLeader else { continue }
@@ -196,6 +205,7 @@ final class PeerSide: PeerDelegate {
 
     func snapshotSent(to member: MemberID, succeeded: Bool) {
         guard !succeeded else { return inboxes.tellReplica(.snapshotSent(to: member, succeeded: true)) }
+
         // Each attempt can send the whole store, so the next one waits for an election timeout.
         timers.scheduleTask(in: .milliseconds(Int64(configuration.electionMilliseconds))) { [inboxes] in
             inboxes.tellReplica(.snapshotSent(to: member, succeeded: false))
@@ -253,9 +263,10 @@ final class PeerSide: PeerDelegate {
     }
 
     func needsSnapshot(_ message: Message, from member: MemberID) -> Bool {
-        // The member restarts with a snapshot, and then answers the leader itself.
+        // The member is about to restart with a snapshot, and responds to the leader afterwards.
         if hasSnapshot.load(ordering: .acquiring) { return false }
         if receiver(of: message).needsImage { return true }
+
         inboxes.replica.push(.message(message))
         return false
     }
@@ -302,6 +313,7 @@ final class PeerSide: PeerDelegate {
         if kind == .members { return reply(.success(membersBytes())) }
         if kind == .settings { return reply(.success(Bytes(Array(FollowedSettings(configuration).text.utf8)))) }
         if kind == .meet { return reply(identityMonitor.respond(body, .called, from: nil, isLinked: true)) }
+
         if kind == .dialBack, let pki = configuration.pki {
             let caller = stateMachine.published.withLock { $0.table[member] }
             return AddressChange.respond(body, from: caller, pki, reply: reply)
@@ -309,6 +321,7 @@ final class PeerSide: PeerDelegate {
         if kind == .authorityKey, let pki = configuration.pki {
             return reply(pki.authorityKey(for: stateMachine.published.withLock { $0.table[member] }))
         }
+
         if kind == .report, let monitor = monitor.withLock({ $0 }) {
             let showsWriters = configuration.showsWritersToPeers(
                 isAuthEnabled: stateMachine.auth.isEnabled.load(ordering: .relaxed))
@@ -318,6 +331,7 @@ final class PeerSide: PeerDelegate {
                 reply(.success(Bytes(report.json)))
             }
         }
+
         guard case .leader(let request) = kind else {
             return reply(.failure(RPCStatus(.unimplemented, "peer call \(method) is not known")))
         }
@@ -344,7 +358,8 @@ extension String {
 }
 
 extension ServerConfiguration {
-    /// False if clients must identify themselves, but callers of the peer port need not.
+    /// Returns whether the report for a peer may name this member's clients. It must not if clients have to
+    /// authenticate, but callers of the peer port do not.
     func showsWritersToPeers(isAuthEnabled: Bool) -> Bool {
         let checksPeers = peerTLS.clientCertificateAuth && !peerTLS.isAutomatic && listenPeerURLs.allSatisfy(\.isSecure)
         return checksPeers || trustedCAFile.isEmpty && !isAuthEnabled
@@ -376,6 +391,7 @@ extension PeerSide {
                 metadata: [
                     "index": "\(index.rawValue)", "bytes": "\(status.streamBytes)", "revision": "\(status.revision)",
                 ])
+
             side.hasSnapshot.store(true, ordering: .releasing)
             side.requestRestart(.snapshotReceived(index: index))
         }

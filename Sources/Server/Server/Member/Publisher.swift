@@ -5,11 +5,13 @@ import MartletWire
 import NIOCore
 import Synchronization
 
-/// Carries out the steps of `Publication`. Owner: the event loop.
+/// Runs the steps of `Publication`, which records the member's attributes in the cluster before it serves clients.
+/// Owner: the event loop.
 struct Publisher {
     let publication: Publication
     let requests: LoopRequests
-    /// Set if the cluster's founding must be known before the member serves. Chains of backups are named after it.
+    /// Set if the cluster's bootstrap ID must be known before the member serves, because backup chains are named after
+    /// it.
     let stateToFound: StateMachine?
     /// The peer URLs that the member records for itself if it is alone; nil to keep the stored ones.
     var lonePeerURLs: [String]?
@@ -42,11 +44,13 @@ struct Publisher {
         requests.proposeChange(.update(members[0].id, peerURLs: urls)) { _ in execute(.retry) }
     }
 
-    /// The first request settles the founding. A single member has made none, so it publishes its attributes again.
+    /// A cluster's first request determines its bootstrap ID. A single member has proposed no request yet, so it
+    /// publishes its attributes again.
     private func bootstrapAndServe() {
         guard let state = stateToFound, state.bootstrap.load(ordering: .acquiring) == 0 else { return onPublished() }
         let members = state.published.withLock { $0.members }
         guard let own = members.first(where: { $0.id == state.identity.memberID }) else { return onPublished() }
+
         requests.propose(
             fieldNumber: InternalRaftRequest.FieldNumber.clusterMemberAttrSet,
             body: MemberCodec.encodeAttributesRequest(own)

@@ -1,11 +1,20 @@
-// A running member: opens the data directory, starts a thread for each owner, listens, and stops in order.
+// The server module runs a member on a real machine. MemberCore makes the decisions, and this module adds the threads,
+// listeners, services, flags and metrics. `ServerMain` is the process's entry point, and `RunningMember` is one run of
+// the member in that process.
 //
-// Start: lock the directory, open the parts, start the owners' threads and the network to the peers, listen; serve
-// health and metrics at once, and clients when the member has joined its cluster (`Publication`). Stop: refuse new
-// calls, let calls finish, hand leadership over, stop the owners in the order of the write path, persist, close.
+// Owners: the replica, log, apply and store threads (`OwnerThreads`) each own a part of the state, and each event loop
+// owns its services (`ClientLoop`). They communicate through `Inboxes`, and share a `MemberContext`.
 //
-// A member that was added to a cluster has no store at first. It restarts when it has received a snapshot. A restart
-// keeps the listeners, the clients' connections and the metrics (`ClientPorts`).
+// A start locks the data directory, opens the log and the store, starts the owners' threads and the peer network, and
+// listens. A stop transfers the leadership, lets open calls finish, stops the owners in the order of the write path,
+// and closes the store.
+//
+// Invariants:
+// - The data directory is locked for as long as the member runs.
+// - Health and metrics are served at once, but clients only after the member has joined its cluster (`Publication`).
+// - A running member never replaces its store. It restarts to install a snapshot or a repair, and the listeners, the
+//   clients' connections and the metrics outlive that restart (`ClientPorts`).
+// - The owners' threads stop before the event loops, which they use.
 
 import Glibc
 package import Logging
@@ -61,6 +70,7 @@ package final class RunningMember: Sendable {
         owners.join(through: front, then: onServing)
         hashChecks = owners.startHashChecks()
         upkeep = owners.startUpkeep()
+
         (stateMachine, inboxes) = (owners.context.stateMachine, owners.context.inboxes)
         addresses = front.addresses
         self.owners = owners
@@ -99,28 +109,33 @@ package final class RunningMember: Sendable {
     ) async throws -> RunningMember {
         let held = try lock ?? StoreDirectory.lock(configuration)
         let ownLock = lock == nil ? held : nil
+
         let loops: Int = configuration.eventLoops > 0 ? configuration.eventLoops : EventLoops.count()
         let group = earlier?.ports.group ?? MultiThreadedEventLoopGroup(numberOfThreads: loops)
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
-        // What has begun, to be ended after an error.
+
+        // If the start fails, the `catch` clause stops whatever these two variables hold by then.
         var (ports, running): (ClientPorts?, MemberOwners?) = (earlier?.ports, nil)
         do {
             let lasting = if let earlier { earlier } else { try await RestartState(configuration, group, logger) }
             ports = lasting.ports
             let backups =
                 earlier == nil ? lasting.flags.backups : try BackupThread(configuration, logger: logger)
+
             let seed: UInt64 = random.next()
             let (owners, backend) = try await StartThread.run { () -> (MemberOwners, LMDBBackend) in
                 var random = PRNG(seed: seed)
                 let opened = try StartSteps(configuration, lock: held, after: lasting, logger: logger)
                     .run(random: &random)
                 opened.report(configuration, to: logger)
+
                 let context = MemberContext(
                     configuration, opened.core, lasting, logger, logQueue, requestRestart: onRestartRequest)
                 let owners = try MemberOwners(context, opened, backups: backups, group: group, seed: random.next())
                 return (owners, opened.backend)
             }
             running = owners
+
             let remains = RestartState(flags: lasting.flags, ports: lasting.ports, backend: backend)
             return try await RunningMember(owners, remains, lock: ownLock, random: &random, onServing: onServing)
         } catch {
@@ -138,12 +153,14 @@ package final class RunningMember: Sendable {
     package func stop(beforeExit: Bool = false) async {
         await beginStop()
         await front.ports.server.shutdown(gracePeriod: Self.gracePeriod)
+
         let isClosed = await owners.stopThreads(storeMilliseconds: beforeExit ? Self.closingMilliseconds : nil)
         owners.backups?.stop()
         guard isClosed else {
             return context.logger.warning(
                 "stopped without closing the store, whose disk is too slow: the next start applies the log again")
         }
+
         await front.finish()
         try? await front.ports.group.shutdownGracefully()
         lock?.release()
@@ -157,11 +174,13 @@ package final class RunningMember: Sendable {
             remains.snapshotFields = ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]
             context.logger.info("applying snapshot", metadata: remains.snapshotFields)
         }
+
         await beginStop()
         await front.withdraw()
         await owners.stopThreads()
         owners.backups?.stop()
         await front.finish()
+
         remains.life =
             switch reason {
             // The store may have reached a later entry meanwhile. The next start then removes the snapshot.
@@ -193,6 +212,7 @@ package final class RunningMember: Sendable {
         let own = stateMachine.identity.memberID.rawValue
         let hasOthers = stateMachine.published.withLock { $0.table.voters.count } > 1
         guard hasOthers, raft.leader.load(ordering: .relaxed) == own else { return }
+
         let deadline = NIODeadline.now() + .milliseconds(Int64(configuration.electionMilliseconds))
         while raft.leader.load(ordering: .relaxed) == own, NIODeadline.now() < deadline {
             try? await Task.pause(for: .milliseconds(Self.handOverPollMilliseconds))

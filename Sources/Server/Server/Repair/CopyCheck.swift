@@ -10,7 +10,7 @@ import Synchronization
 /// Compares a store that came from another member with those of all voters, until they have confirmed it
 /// (`CopyVerdict`). Any thread.
 final class CopyCheck: Sendable {
-    /// Every voter reads its whole store for a comparison, so the pause between two doubles up to the second value.
+    /// Every voter reads its whole store for a comparison, so the pause between comparisons doubles up to `pauseMax`.
     private static let pauseMin = TimeAmount.seconds(1)
     private static let pauseMax = TimeAmount.hours(1)
 
@@ -28,7 +28,8 @@ final class CopyCheck: Sendable {
     private let marker: String
     private let state = Mutex(State())
 
-    /// Reads the marker. This must happen before the member tells any other of its hashes.
+    /// Reads the marker file that identifies a copied store. This must happen before the member sends its hashes to a
+    /// peer.
     init(_ context: MemberContext) {
         stateMachine = context.stateMachine
         inboxes = context.inboxes
@@ -54,10 +55,12 @@ final class CopyCheck: Sendable {
             return true
         }
         guard isDue else { return }
+
         records.gather().whenSuccess { [self] hashes in
             let voters = stateMachine.published.withLock { $0.table.voters }
             let verdict = CopyVerdict(of: own, among: hashes, voters: voters)
             let wasContested = note(verdict)
+
             switch verdict {
             case .confirmed: confirm()
             case .open: break
@@ -79,6 +82,7 @@ final class CopyCheck: Sendable {
             case .open: break
             case .confirmed, .outvotes, .wrong: state.isContested = false
             }
+
             state.next = .now() + state.pause
             state.pause = min(state.pause * 2, Self.pauseMax)
             return wasContested
@@ -91,10 +95,11 @@ final class CopyCheck: Sendable {
     }
 
     private func confirm() {
-        // The maintenance thread ends before another image is installed, so this cannot remove that one's marker. If the
-        // removal fails or is lost in a crash, the next start compares again.
+        // The maintenance thread stops before another image is installed, so this job cannot remove the marker of a
+        // later image. If the removal fails or is lost in a crash, the next start compares the stores again.
         let job = MaintenanceJob { [marker] _ in try? SystemFileSystem().remove(marker) }
         guard inboxes.maintenance.push(job) else { return }
+
         stateMachine.hashes.areOfCopy.store(false, ordering: .releasing)
         logger.info("all voters have confirmed the received store")
     }

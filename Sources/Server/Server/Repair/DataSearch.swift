@@ -6,8 +6,8 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Accompanies an empty member that waits for its cluster's data. If all other members are empty too, no wait would end:
-/// the member then founds the new cluster that its flags name, or says what the operator can do.
+/// Polls the peers of an empty member that waits for its cluster's data. If all other members are empty too, the wait
+/// would never end. The member then bootstraps the new cluster that its flags name, or logs what the operator can do.
 struct DataSearch {
     private static let interval = Duration.seconds(2)
     private static let reportInterval = TimeAmount.seconds(10)
@@ -15,7 +15,7 @@ struct DataSearch {
     private let context: MemberContext
     private let known: Membership
 
-    /// - Parameter members: as the start has learned them.
+    /// - Parameter members: the members that the start has found.
     init(_ context: MemberContext, members: [ClusterMember]) {
         let identity: StateMachine.Identity = context.stateMachine.identity
         self.context = context
@@ -32,13 +32,16 @@ struct DataSearch {
             logger: context.logger)
         let successor: UInt64? = configuration.startFlags.successor(of: known)
         var nextReport = NIODeadline.distantPast
+
         while true {
             try? await Task.pause(for: Self.interval)
             if isStopping { return }
+
             guard context.status.raft.leader.load(ordering: .relaxed) == 0,
                 known.isWithoutData(await questions.askOthers(of: known), successor: successor)
             else { continue }
             if successor != nil { return context.requestRestart(.nobodyHasData) }
+
             guard .now() >= nextReport else { continue }
             nextReport = .now() + Self.reportInterval
             context.logger.error("none of the members has data. \(configuration.remedies.text(.findDataOrBootstrap))")

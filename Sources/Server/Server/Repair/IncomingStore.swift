@@ -8,21 +8,21 @@ import MartletSnapshots
 import MartletSystemIO
 import MartletTransport
 
-/// Decides about another member's store while it arrives: a running member about its leader's snapshot, or a repair.
-/// Called on the thread that receives snapshots.
+/// Accepts or refuses another member's store while it arrives. The recipient is either a running member that gets its
+/// leader's snapshot, or a repair. All methods are called on the thread that receives snapshots.
 protocol StoreRecipient {
     /// Called whenever more of the stream has been written. An error refuses the store.
     func check(_ header: SnapshotHeader, receivedBytes: Int) throws
-    /// Judges the meta entries of the verified store, and marks them as installed. An error refuses the store.
+    /// Checks the meta entries of the verified store, and marks them as installed. An error refuses the store.
     func accept(_ header: SnapshotHeader, meta: inout [MetaChange]) throws
     /// The store is durable, and `SnapshotInstall.publish` can install it.
     func received(_ status: SnapshotStatus)
-    /// The transfer has ended, and has left no file.
+    /// Called when the transfer has failed and its file was removed.
     func abandoned()
 }
 
-/// Writes another member's store into a file beside this member's: the first step of `SnapshotInstall`. It keeps the
-/// limit of `TransferFailures`. Used by the thread that receives snapshots.
+/// Writes another member's store into a file beside this member's, which is the first step of `SnapshotInstall`. It
+/// enforces the limit on failed transfers (`TransferFailures`). Owner: the thread that receives snapshots.
 final class IncomingStore: SnapshotSink {
     private let directory: String
     private let recipient: any StoreRecipient
@@ -44,13 +44,15 @@ final class IncomingStore: SnapshotSink {
         let failures = TransferFailures(in: layout.snap, files)
         let free = Int64(clamping: (try? files.freeBytes(layout.snap)) ?? 0)
         if failures.allowsTransfer(freeBytes: free, now: SystemClock.uptimeSeconds) { return nil }
+
         return "the disk of \(layout.snap) has refused \(failures.count) stores, the last with \(failures.freeBytes) "
             + "bytes free; the next transfer begins when it has more space, or after an hour"
     }
 
     /// Counts a transfer that the disk has refused, after its file was removed.
     static func noteFailure(in directory: String) {
-        // A disk that refuses these few bytes also refuses the next image's file, before any transfer.
+        // An error is harmless: a disk that cannot store this count cannot create the next image's file either, so no
+        // transfer starts.
         try? TransferFailures.note(in: directory, SystemFileSystem(), now: SystemClock.uptimeSeconds)
     }
 

@@ -10,8 +10,8 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Accompanies a member that recovers from the loss of its log (Raft+Recovery.swift). It says what the member waits for,
-/// notices the operator's override, and records the end.
+/// Monitors a member that recovers from the loss of its log (Raft+Recovery.swift). It logs what the member waits for,
+/// notices when the operator accepts the data loss, and records the end of the recovery.
 struct LogRecovery {
     private static let pollMilliseconds: UInt64 = 50
     private static let reportInterval = TimeAmount.seconds(10)
@@ -29,15 +29,20 @@ struct LogRecovery {
         if raft.isRecovering.load(ordering: .acquiring) {
             logger.warning("recovering: this member has lost its log, and does not vote until it has caught up")
         }
+
         while !inboxes.isStopping.load(ordering: .acquiring) {
             guard raft.isRecovering.load(ordering: .acquiring) || raft.isAcceptingLoss.load(ordering: .relaxed) else {
                 return finish(isOverridden: isOverridden)
             }
+
             if !isOverridden, (try? configuration.lostLog.isLossAccepted()) == true, inboxes.replica.push(.acceptLoss) {
                 isOverridden = true
                 logger.error("voting without a recovery, as the operator has decided: writes may be lost")
             }
+
+            // Deleting the marker must not end the recovery. A log directory that was replaced does not get the marker.
             if !isOverridden, logFolder == folder { try? configuration.lostLog.restoreMarker() }
+
             if .now() >= nextReport {
                 nextReport = .now() + Self.reportInterval
                 if isOverridden { reportAcceptance() } else { report() }
@@ -46,7 +51,7 @@ struct LogRecovery {
         }
     }
 
-    /// Tells the log's folder from another that is put in its place while the member runs.
+    /// The inode of the log's directory. It changes if the directory is replaced while the member runs.
     private var logFolder: ino_t? {
         var about = stat()
         return stat(configuration.directory.log, &about) == 0 ? about.st_ino : nil
@@ -71,6 +76,7 @@ struct LogRecovery {
                 "the recovery waits for the leader's entries; it needs a majority of other members, and version 0.3",
                 metadata: ["leader": "\(leader)", "last-index": "\(raft.lastIndex.load(ordering: .relaxed))"])
         }
+
         let log: String = configuration.walDirectory.isEmpty ? "" : " --wal-dir \(configuration.walDirectory)"
         let command = "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)\(log)"
         var advice: Logger.Metadata = ["if-they-are-lost": "\(command)"]
@@ -82,6 +88,7 @@ struct LogRecovery {
                 and gives up the writes that only this disk had
                 """
         }
+
         logger.error(
             "the recovery waits for a leader: start the other members. This member does not count for their majority",
             metadata: advice)
@@ -91,6 +98,7 @@ struct LogRecovery {
         do {
             try configuration.lostLog.endRecovery()
             if isOverridden { return }
+
             let room = try SystemFileSystem().freeBytes(configuration.directory.log)
             if room < LostLog.roomBytesMin { try configuration.lostLog.removeOldLog() }
             logger.warning("recovered: this member votes again; check this machine's disk")

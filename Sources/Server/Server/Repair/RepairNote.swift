@@ -7,8 +7,8 @@ import MartletSystemIO
 
 /// What a member must know for a repair and cannot read from a damaged store. It is a file beside the log.
 ///
-/// Format: numbers of 8 bytes, little-endian: cluster, member, founding, and the ages of the last repairs. Then the
-/// members (`MemberList`), and as a last number the CRC-32C of all before it.
+/// The file starts with little-endian numbers of 8 bytes: the cluster ID, the member ID, the bootstrap ID, and the ages
+/// of the last repairs. The members (`MemberList`) follow, and a last number is the CRC-32C of all bytes before it.
 struct RepairNote: Equatable {
     private static let numberCount = 3 + RepairRules.repairsMax
 
@@ -17,7 +17,7 @@ struct RepairNote: Equatable {
     /// See `StateMachine.bootstrap`.
     var bootstrap: UInt64 = 0
     var members: [ClusterMember] = []
-    /// The `RepairAge.number` of each, the newest last.
+    /// The `RepairAge.number` of each recent repair, the newest last.
     private var repairTimes = [Int64](repeating: 0, count: RepairRules.repairsMax)
 
     init(clusterID: UInt64, memberID: MemberID) {
@@ -33,6 +33,7 @@ struct RepairNote: Equatable {
             let numbers = LeaderRequest.unpack(Bytes(Array(body.prefix(8 * Self.numberCount)))),
             let members = MemberList.decode(Bytes(Array(body.dropFirst(8 * Self.numberCount))))
         else { return nil }
+
         clusterID = UInt64(bitPattern: numbers[0])
         memberID = MemberID(UInt64(bitPattern: numbers[1]))
         bootstrap = UInt64(bitPattern: numbers[2])
@@ -45,7 +46,7 @@ struct RepairNote: Equatable {
 
     mutating func countRepair() { repairTimes = repairTimes.dropFirst() + [SystemClock.uptimeSeconds] }
 
-    /// Records the time that has passed since the repairs. After the next boot, the uptime could not tell it any more.
+    /// Records the time that has passed since the repairs, because the uptime starts again at the next boot.
     mutating func ageRepairs() {
         repairTimes = repairTimes.map { RepairAge(number: $0).advanced(to: SystemClock.uptimeSeconds).number }
     }
@@ -61,6 +62,7 @@ struct RepairNote: Equatable {
         let (files, path) = (SystemFileSystem(), Self.path(configuration))
         let numbers = [clusterID, memberID.rawValue, bootstrap].map { Int64(bitPattern: $0) } + repairTimes
         let body = LeaderRequest.pack(numbers).array + MemberList.encode(members).array
+
         try? files.remove(path + ".part")
         try files.create(path + ".part", Bytes(body + Self.checksum(body).array))
         try files.rename(path + ".part", to: path)

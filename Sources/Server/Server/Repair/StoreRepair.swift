@@ -40,7 +40,7 @@ final class StoreRepair: AbsentMember {
     private let logger: Logger
     private let state = Mutex(State())
 
-    /// `StartPlan` has found the note and the log sound.
+    /// `StartPlan` has already verified the note and the log.
     init(_ configuration: ServerConfiguration, logger: Logger) throws {
         guard let note = RepairNote(reading: configuration), !note.others.isEmpty else {
             throw StartError("the note in \(configuration.directory.log) has changed during the start")
@@ -51,25 +51,29 @@ final class StoreRepair: AbsentMember {
         self.logger = logger
     }
 
-    /// Fetches an image and puts it in the place of the store.
+    /// Fetches an image of another member's store, and installs it.
     ///
     /// - Parameter patience: the longest wait for a transfer to begin; nil to wait for ever.
-    /// - Returns: false, without a change, if the patience has run out.
+    /// - Returns: false if no transfer has begun in that time. The store is then unchanged.
     func run(reason: String, patience: TimeAmount?, tls: PeerTLS, _ ports: ClientPorts) async throws -> Bool {
         let (group, carry) = (ports.group, ports.carry)
         carry.repair.withLock { $0 = RepairProgress() }
         defer { carry.repair.withLock { $0 = nil } }
         logger.error("repairing the store from another member", metadata: ["reason": "\(reason)"])
+
         let (files, layout) = (SystemFileSystem(), configuration.layout)
         try files.createDirectoryAndParents(layout.snap)
-        // The store of this repair is going to replace that of the last one.
+        // If space is short, the damaged store of the previous repair is removed now. This repair would overwrite it
+        // anyway.
         if let size = try? files.size(layout.store), try files.freeBytes(layout.snap) < 2 * size {
             try? files.remove(layout.damagedStore)
         }
+
         let identity = StateMachine.Identity(clusterID: note.clusterID, memberID: note.memberID)
         let peers = try PeerSide.makeNetwork(
             configuration, identity, tls: tls, group: group, seed: .random(in: 0...UInt64.max), delegate: self, logger)
         peers.setMembers(note.members.map { ($0.id, $0.peerURLs) })
+
         let outcome: Result<LogIndex, StartError>?
         do {
             _ = try await PeerSide.start(peers)
@@ -77,6 +81,7 @@ final class StoreRepair: AbsentMember {
         } catch { outcome = .failure(error) }
         await peers.stop()
         guard let index = try outcome?.get() else { return false }
+
         do { try install() } catch {
             try? SnapshotInstall.removeLeftover(in: layout.snap, files)
             IncomingStore.noteFailure(in: layout.snap)
@@ -87,16 +92,19 @@ final class StoreRepair: AbsentMember {
         return true
     }
 
+    /// Asks the peers in turn for their store, until the repair has an outcome. Returns nil after the timeout.
     private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ carry: RetainedCounters) async -> Result<
         LogIndex, StartError
     >? {
         let (start, others) = (NIODeadline.now(), note.others)
         var (nextAsk, nextReport, turn) = (start + .milliseconds(100), start + Self.reportInterval, 0)
         var answers: [String: Logger.MetadataValue] = [:]
+
         while true {
             try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
             let (current, now) = (state.withLock { $0 }, NIODeadline.now())
             if let outcome = current.outcome { return outcome }
+
             let obstacle = current.receivedBytes == nil ? IncomingStore.obstacle(configuration.layout) : nil
             carry.repair.withLock { $0 = RepairProgress(receivedBytes: current.receivedBytes ?? 0, obstacle: obstacle) }
             if now >= nextReport {
@@ -109,9 +117,11 @@ final class StoreRepair: AbsentMember {
                     logger.warning("the repair waits for a healthy member to send its store", metadata: answers)
                 }
             }
+
             guard current.receivedBytes == nil, now >= nextAsk else { continue }
             if let patience, now > start + patience { return nil }
             guard obstacle == nil else { continue }
+
             let member = others[turn % others.count].id
             turn += 1
             do {
@@ -129,9 +139,11 @@ final class StoreRepair: AbsentMember {
         var note = note
         note.countRepair()
         try note.write(configuration)
+
         if try files.exists(layout.store) { try files.rename(layout.store, to: layout.damagedStore) }
         try SnapshotInstall.publish(in: layout.snap, files)
         DamageMarker(configuration).clear()
+
         // The new store needs room to grow.
         if try files.freeBytes(layout.snap) < files.size(layout.store) { try? files.remove(layout.damagedStore) }
     }

@@ -13,13 +13,16 @@ enum AddressCheck {
         let urls =
             configuration.listenPeerURLs + configuration.listenClientURLs + configuration.listenClientHTTPURLs
             + configuration.listenMetricsURLs
+
         for url in urls {
             guard case .tcp(let host, let port) = url.address else { continue }
+
             let isEverywhere = ["", "0.0.0.0", "::"].contains(host)
             let text = host == "localhost" ? "127.0.0.1" : isEverywhere ? "0.0.0.0" : host
             guard let address = try? SocketAddress(ipAddress: text, port: port),
                 !isFree(address, reusesPort: configuration.reusesPort)
             else { continue }
+
             let name = ServerAddress.join(isEverywhere ? "" : text, port)
             throw StartError("listen tcp \(name): bind: address already in use")
         }
@@ -30,10 +33,12 @@ enum AddressCheck {
         // The address family can be missing, such as IPv6. The listener handles that.
         guard descriptor >= 0 else { return true }
         defer { close(descriptor) }
+
         var one: Int32 = 1
         let size = socklen_t(MemoryLayout<Int32>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, size)
         if reusesPort { setsockopt(descriptor, SOL_SOCKET, SO_REUSEPORT, &one, size) }
+
         let result = address.withSockAddr { bind(descriptor, $0, socklen_t($1)) }
         return result == 0 || errno != EADDRINUSE
     }

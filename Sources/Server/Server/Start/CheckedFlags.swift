@@ -2,8 +2,8 @@ import Logging
 import MartletPeers
 import MartletTransport
 
-/// Values that are made from flags. Wrong flags are found here, before the data directory is converted or gets an
-/// identity.
+/// The objects that are built from the flags. Building them first reveals invalid flags before the data directory is
+/// converted or gets an identity.
 struct CheckedFlags: Sendable {
     let autoCompaction: AutoCompaction
     let tokens: TokenKind
@@ -17,9 +17,11 @@ struct CheckedFlags: Sendable {
         autoCompaction = try AutoCompaction(
             mode: configuration.autoCompactionMode, retention: configuration.autoCompactionRetention)
         tokens = try TokenKind(configuration.authToken)
+
         rejections = RejectionLog(logger: logger)
         clientSecurity = try ClientListeners.security(configuration, logger: logger, rejections: rejections)
         peerTLS = try PeerSide.security(configuration, logger: logger)
+
         for warning in configuration.warnings { logger.warning("\(warning)") }
         backups = try BackupThread(configuration, logger: logger)
     }

@@ -17,8 +17,8 @@ enum EtcdTakeover {
     private static let clusterNote =
         "members of Martlet and of etcd cannot talk to each other: this member serves when a majority runs Martlet"
 
-    /// Completes interrupted work, and moves the files of an earlier version. Returns whose files the directory has then.
-    /// The caller holds its lock.
+    /// Completes interrupted work, and moves the files of an earlier release. Returns whether the directory then
+    /// contains etcd's files or Martlet's. The caller holds the directory's lock.
     static func settle(_ configuration: ServerConfiguration, logger: Logger) throws -> StartFacts.Layout {
         for step in try configuration.directory.settle() { logger.warning("\(step)") }
         try refuseDefaultOfEtcd(configuration)
@@ -42,11 +42,13 @@ enum EtcdTakeover {
         guard try configuration.directory.content() == .etcd else {
             return "\(directory) contains no etcd data. A start would convert nothing."
         }
+
         guard let opened = try open(configuration) else { throw StartError("etcd runs on \(directory): stop it first") }
         defer { withExtendedLifetime(opened) {} }
         let (source, store) = (opened.source, opened.source.store)
         var (records, bytes) = (0, 0)
         try store.forEachRecord { record, _ in (records, bytes) = (records + 1, bytes + record.count) }
+
         let counts = store.counts
         var text = """
             A start would convert \(directory), and keep etcd's files in a subdirectory.
@@ -59,6 +61,7 @@ enum EtcdTakeover {
             disk:    \(bytes / 1_000_000) MB of records to copy, \
             \(try SystemFileSystem().freeBytes(configuration.layout.snap) / 1_000_000) MB free
             """
+
         for fault in try OwnCertificates.check(configuration, source) { text += "\nwarning: " + fault }
         if source.hasV2Keys { text += "\nwarning: " + v2Note }
         if store.members.members.count > 1 { text += "\nwarning: " + clusterNote }
@@ -71,6 +74,7 @@ enum EtcdTakeover {
         let start = clock.now()
         guard let opened = try open(configuration) else { return false }
         for fault in try OwnCertificates.check(configuration, opened.source) { logger.warning("\(fault)") }
+
         let (copyStart, sizeBytes) = (clock.now(), opened.source.store.sizeBytes)
         func report(copiedBytes: Int) {
             var metadata: Logger.Metadata = ["copied-bytes": "\(copiedBytes)", "db-size-bytes": "\(sizeBytes)"]
@@ -82,12 +86,14 @@ enum EtcdTakeover {
             logger.info("converting etcd's data directory", metadata: metadata)
         }
         report(copiedBytes: 0)
+
         var reported = start
         let result = try opened.run { copiedBytes in
             guard clock.now() - reported >= progressNanoseconds else { return }
             reported = clock.now()
             report(copiedBytes: copiedBytes)
         }
+
         logger.info(
             "converted etcd's data directory; remove the old files when you no longer need them",
             metadata: [

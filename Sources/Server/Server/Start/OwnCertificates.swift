@@ -19,12 +19,13 @@ enum OwnCertificates {
 
     /// - Parameter peerURLs: the member's URLs in the stored cluster, by which the others dial it.
     static func check(_ configuration: ServerConfiguration, peerURLs: [String], memberCount: Int) throws -> [String] {
-        // No member verifies a self-made certificate, and loading the settings would write one.
+        // No member verifies a self-signed certificate, and loading the settings would create one.
         let isAutomatic = configuration.peerTLS.isAutomatic && configuration.peerTLS.certificateFile.isEmpty
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
         if configuration.isDryRun, !configuration.certificateFile.isEmpty {
             _ = try ClientListeners.security(configuration, logger: logger, rejections: RejectionLog(logger: logger))
         }
+
         guard !isAutomatic else { return [] }
         let tls = try PeerSide.security(configuration, logger: logger)
         var faults: [String] = []
@@ -37,6 +38,7 @@ enum OwnCertificates {
             }
             return faults
         }
+
         let isAlone = memberCount <= 1 || configuration.forceNewCluster
         // A dry run may have the data directory as its only flag.
         let lacksFlags = configuration.isDryRun && tls.certificateFile == nil

@@ -3,7 +3,7 @@ import MartletStateMachine
 import MartletTransport
 import NIOCore
 
-/// The network's part of `AddressSurvey` and `OldMachine`.
+/// The network calls that supply `AddressSurvey` and `OldMachine` with introductions.
 extension PeerQuestions {
     /// Dials this member's own URLs and its peers, and then any other URL that they record for it.
     func complete(_ survey: AddressSurvey, timeout: TimeAmount) async -> AddressSurvey {
@@ -46,6 +46,7 @@ extension ServerConfiguration {
         if (initialAdvertisePeerURLs + listenPeerURLs).contains(where: { $0.address == url.address }) { return true }
 
         guard case .tcp(let host, let port) = url.address else { return false }
+
         let isOwnIPAddress: Bool = (try? SocketAddress(ipAddress: host, port: port)) != nil && !url.isForeign
         let listensEverywhere: Bool = listenPeerURLs.contains { listener in
             guard case .tcp(let host, port) = listener.address else { return false }

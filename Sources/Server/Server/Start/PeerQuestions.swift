@@ -8,13 +8,14 @@ import MartletTransportSecurity
 import NIOCore
 import NIOPosix
 
-/// Asks the network what `StartPlan` wants to know. It decides nothing, and changes no file. Any thread.
+/// Queries other members for the facts that `StartPlan` needs. It decides nothing, and changes no file. Any thread may
+/// use it.
 final class PeerQuestions: Sendable {
-    /// The timeout for a member that must run, because this one is to join it, and for answers that no start waits for.
+    /// The timeout for a member that must be running because this one joins it, and for queries that delay no start.
     static let joinTimeout = TimeAmount.seconds(5)
-    /// The timeout for a member that may not run.
+    /// The timeout for a member that may be down.
     static let probeTimeout = TimeAmount.seconds(1)
-    /// A member dials an absent one again within this time (`PeerLimits.backoffMax`).
+    /// How long to wait for callers. A member redials an absent peer within this time (`PeerLimits.backoffMax`).
     private static let listeningTime = TimeAmount.seconds(2)
     private static let pollMilliseconds: UInt64 = 20
 
@@ -32,7 +33,7 @@ final class PeerQuestions: Sendable {
 
     // MARK: StartQuestion.namedPeers
 
-    /// Returns the cluster that the flags would found, and what its other members know.
+    /// Returns the cluster that the flags would bootstrap, and the clusters that its other members report.
     ///
     /// - Throws: `StartError`, `ConfigurationError`.
     func askNamedPeers() async throws -> (proposed: Membership, answers: StartFacts.Responses) {
@@ -41,8 +42,9 @@ final class PeerQuestions: Sendable {
         let cluster = try InitialCluster(parsing: complete.effectiveInitialCluster)
         let proposed: Membership = try Self.proposal(complete, cluster)
         let others: [ServerURL] = cluster.urls(except: complete.name)
-        // Like etcd, compares the URLs in --initial-cluster. The advertised URLs may be defaults.
+        // As in etcd, the URLs in --initial-cluster identify this member. The advertised URLs may be defaults.
         let urls: [ServerURL] = cluster.urls(of: complete.name) ?? []
+
         var answers = StartFacts.Responses()
         if complete.initialClusterState == .existing {
             guard !others.isEmpty else {
@@ -50,9 +52,11 @@ final class PeerQuestions: Sendable {
             }
             answers = await askInTurn(others)
         } else {
-            // Asks all members, because some of them may have lost their data too.
+            // All members are asked, because some of them may have lost their data too.
             answers.clusters = await fetchAll(others.map { [$0] })
         }
+
+        // This member can have a different ID in each reported cluster.
         for (position, answer) in answers.clusters.enumerated() {
             answers.clusters[position].memberID = try await NIOThreadPool.singleton.runIfActive {
                 // A member keeps its ID when its URLs change.
@@ -65,7 +69,7 @@ final class PeerQuestions: Sendable {
         return (proposed, answers)
     }
 
-    /// Asks one URL after the other, until a member with data has answered. That answer comes first.
+    /// Queries one URL after the other, until a member with data responds. Its response is the first in the result.
     private func askInTurn(_ urls: [ServerURL]) async -> StartFacts.Responses {
         var clusters: [Membership] = []
         var troubles: [String] = []
@@ -77,20 +81,22 @@ final class PeerQuestions: Sendable {
         return StartFacts.Responses(clusters, trouble: troubles.joined(separator: "; "))
     }
 
+    /// Returns the cluster that the flags would bootstrap, with the IDs that all initial members derive alike.
     static func proposal(
         _ configuration: ServerConfiguration, _ cluster: InitialCluster
     ) throws(StartError) -> Membership {
         let isAlone = cluster.names.count == 1
         let members = cluster.names.map { name in
             let urls = (cluster.urls(of: name) ?? []).map(\.description)
-            // Each founder knows only its own client URLs, but all founders must create the same initial state. The
-            // URLs are published through the log later. The same holds for the names of founders from DNS.
+            // Each initial member knows only its own client URLs, but all must create the same initial state. The URLs
+            // are therefore published through the log later, and so are the names of members that were found in DNS.
             return ClusterMember(
                 id: ClusterIdentity.memberID(
                     peerURLs: urls, token: configuration.initialClusterToken, sha1: Digest.sha1),
                 name: isAlone || configuration.discovery.domain.isEmpty ? name : "", peerURLs: urls,
                 clientURLs: isAlone ? configuration.advertiseClientURLs.map(\.description) : [])
         }
+
         guard let own = cluster.position(of: configuration.name).map({ members[$0] }) else {
             throw StartError("--initial-cluster does not name \(configuration.name)")
         }
@@ -107,7 +113,7 @@ final class PeerQuestions: Sendable {
 
     // MARK: StartQuestion.callers
 
-    /// Listens at the peer URLs, until a caller with data has answered or no caller can be expected any more.
+    /// Listens at the peer URLs and queries each caller, until one has data or `listeningTime` has passed.
     func askCallers(as proposed: Membership) async throws -> StartFacts.Responses {
         try await listening(as: proposed) { listener in
             let deadline: NIODeadline = .now() + Self.listeningTime
@@ -117,7 +123,7 @@ final class PeerQuestions: Sendable {
                 for caller in listener.takeCallers() {
                     do { answers.clusters.append(try await ask(caller)) } catch { answers.trouble = "\(error)" }
                 }
-                // The members of a cluster whose CA was lost with the directory get no further than the handshake.
+                // If this member has lost the cluster's CA with its directory, its peers fail at the TLS handshake.
                 if configuration.pki != nil, let rejection = listener.rejection { answers.trouble = rejection }
             }
             return answers
@@ -128,6 +134,7 @@ final class PeerQuestions: Sendable {
     private func ask(_ caller: PeerCaller) async throws -> Membership {
         let who: String = "member \(caller.member) of cluster \(caller.clusterID.hex())"
         guard !caller.urls.isEmpty else { throw StartError("\(who) connects, and does not name its own address") }
+
         var cluster: Membership
         do { cluster = try await fetch(caller.urls, timeout: Self.probeTimeout).cluster } catch {
             throw StartError("\(who) connects, but cannot be queried: \(error)")
@@ -135,34 +142,39 @@ final class PeerQuestions: Sendable {
         guard cluster.clusterID == caller.clusterID else {
             throw StartError("\(who) connects, but another member responds at its address")
         }
+
         cluster.memberID = caller.called
         return cluster
     }
 
     // MARK: Meetings
 
-    /// Returns the standing of the member at a URL; nil if none answers.
+    /// Exchanges introductions with the member at a URL. Returns nil if no member responds.
     ///
-    /// With join tokens, a restore on a new disk has a new CA. Such a member is asked without certificates.
+    /// With join tokens, a member that was restored on a new disk has a new CA. If authentication fails, the exchange
+    /// is therefore repeated without certificates.
     ///
-    /// - Parameter isAnonymous: true to do so at once. A failed handshake would keep an empty member at that URL from
-    ///   founding a cluster.
+    /// - Parameter isAnonymous: true to omit the certificates from the start. A failed handshake would keep an empty
+    ///   member at that URL from bootstrapping a cluster.
     func meet(
         at text: String, as own: MemberIntroduction, expected: MemberID = .none, isAnonymous: Bool = false,
         timeout: TimeAmount = joinTimeout
     ) async -> (other: MemberIntroduction, contact: Meeting.Contact)? {
         guard let url = try? ServerURL(text) else { return nil }
+
         let isAnonymous: Bool = isAnonymous && tls.admitsByKey
         var unchecked = PeerTLS()
         unchecked.isAutomatic = true
         (unchecked.minimumVersion, unchecked.maximumVersion) = (tls.minimumVersion, tls.maximumVersion)
         unchecked.cipherSuites = tls.cipherSuites
+
         do {
             let peer: MetPeer = try await PeerNetwork.meet(
                 at: url, standing: own.encoded, tls: isAnonymous ? unchecked : tls,
                 from: configuration.memberLocalAddress, timeout: timeout, group: group)
             guard let other = MemberIntroduction(peer.answer) else { return nil }
-            // An answer without TLS proves nothing in a cluster that has it.
+
+            // In a cluster that identifies members by their keys, a response without a key proves nothing.
             if isAnonymous || tls.admitsByKey && peer.key.isEmpty { return (other, .anonymous) }
             return (other, .dialled(text, key: tls.admitsByKey ? peer.key : [], expected: expected))
         } catch {
@@ -173,7 +185,7 @@ final class PeerQuestions: Sendable {
 
     // MARK: A member that waits for data
 
-    /// Returns what those of the other members know that answer.
+    /// Returns the cluster as each of the other members knows it. Members that do not respond are left out.
     func askOthers(of known: Membership) async -> [Membership] {
         await fetchAll(known.others.map { member in member.peerURLs.compactMap { try? ServerURL($0) } })
     }
@@ -187,6 +199,7 @@ final class PeerQuestions: Sendable {
         guard let members = MemberList.decode(answer.members) else {
             throw StartError("the response of another member cannot be read")
         }
+
         var cluster = Membership(
             clusterID: answer.clusterID, memberID: .none, bootstrap: answer.bootstrap, members: members)
         cluster.hasData = !answer.isEmpty
@@ -194,12 +207,13 @@ final class PeerQuestions: Sendable {
         return (cluster, answer)
     }
 
-    /// Asks all peers at once, each at its URLs. Returns the answers in the order of the peers.
+    /// Queries all peers concurrently, each at its URLs. Returns the responses in the order of the peers.
     private func fetchAll(_ peers: [[ServerURL]]) async -> [Membership] {
         await withTaskGroup(of: (Int, Membership?).self) { tasks in
             for (position, urls) in peers.enumerated() {
                 tasks.addTask { (position, try? await self.fetch(urls, timeout: Self.probeTimeout).cluster) }
             }
+
             var answers = [Membership?](repeating: nil, count: peers.count)
             for await (position, answer) in tasks { answers[position] = answer }
             return answers.compactMap { $0 }
@@ -217,6 +231,7 @@ final class PeerQuestions: Sendable {
             await network.stop()
             throw error
         }
+
         let result: Result = await body(listener)
         await network.stop()
         return result

@@ -12,15 +12,17 @@ package enum RestartReason: Sendable {
     case storeDiffers
     /// The other members know of entries that this one has lost. It restarts, and recovers.
     case lostLog(reason: String)
-    /// Another cluster knows this member from before its founding. The member restarts, and gives way.
+    /// Another cluster knew this member before the member bootstrapped its own. The member restarts, and `StartPlan`
+    /// resolves the conflict.
     case met(Membership)
-    /// Another member of this one's cluster serves a restore of it. The member restarts, and gives way.
+    /// Another member serves a restore of this member's cluster, so this member's data is obsolete. It restarts.
     case superseded
-    /// The member is an old image from when it was alone. It restarts, and gives way.
+    /// The member runs from an old disk image, taken when it was the only member. It restarts.
     case outgrown
     /// Another process holds the member's address, or its disk has missed a move. It restarts, and stops or recovers.
     case addressInDoubt(predatesMove: Bool)
-    /// The member waits for data that no member has, and its flags name a new cluster. It restarts, and founds that.
+    /// The member waits for data that no member has, and its flags name a new cluster. It restarts to bootstrap that
+    /// cluster.
     case nobodyHasData
     /// The member is store-only, and restarts with the servers' new settings.
     case settingsChanged
@@ -35,7 +37,7 @@ extension RestartReason {
         "this member was removed from the cluster, as another member says. Keep its data directory until you know that "
         + "the cluster has all writes: after --force-new-cluster it may not"
 
-    /// True if the process ends. Otherwise the member starts again in it.
+    /// True if the process exits. Otherwise the member restarts in the same process.
     var isFinal: Bool {
         switch self {
         case .signal, .removed, .calledRemoved: true

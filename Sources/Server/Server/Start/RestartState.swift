@@ -7,9 +7,9 @@ import MartletTransport
 import NIOCore
 import NIOPosix
 
-/// What a member that has stopped for a restart leaves to the next one in the same process.
+/// The state that one run of the member passes to the next run in the same process.
 package struct RestartState {
-    /// The longest wait for answers that slow clients are still reading from the old store.
+    /// The longest wait for responses that slow clients are still reading from the old store.
     private static let closingTimeMax = TimeAmount.seconds(5)
     private static let closingPollMilliseconds: UInt64 = 5
 
@@ -17,13 +17,13 @@ package struct RestartState {
     let ports: ClientPorts
     /// Why the member has stopped.
     var life = StartFacts.PreviousRun.none
-    /// Describe the snapshot that it has received, for the log.
+    /// The log fields that describe the snapshot which the member has received.
     var snapshotFields: Logger.Metadata = [:]
-    /// The store closes when its last reader has gone.
+    /// The old store. This weak reference becomes nil when the store's last reader is released.
     weak var backend: LMDBBackend?
 
     /// Waits until the old store is closed, so that its disk space and memory are free before the new one opens. The
-    /// caller must have let go of the member.
+    /// caller must have released the member.
     func waitUntilStoreIsClosed(_ logger: Logger) async {
         let deadline = NIODeadline.now() + Self.closingTimeMax
         while backend != nil {

@@ -11,7 +11,7 @@ import MartletTransport
 
 /// The settings in the terms of MemberCore.
 extension ServerConfiguration {
-    /// Draws new numbers for one life of the member.
+    /// Returns the options for one run of the member. Each call draws a new nonce.
     func makeMemberOptions() -> MemberOptions {
         var options = MemberOptions(dataDirectory: layout.member)
         options.walDirectory = directory.log
@@ -20,16 +20,20 @@ extension ServerConfiguration {
         options.advancesFirstElection = initialElectionTickAdvance
         options.log = logOptions
         options.syncsEntries = !unsafeNoFsync
+
         options.store.hashesCompactions = true
         if FileAccessCheck.isStrict { (options.store.tailBytesKept, options.store.cacheBytesMax) = (0, 0) }
         options.store.verifiedAtOpeningBytesMax = 32 << 20
+
         options.replica.firstContext = WallClock.nanoseconds()
         options.replica.nonce = .random(in: 1...UInt64.max)
-        // Equal to the timeout of clients' requests.
+        // The replica holds a request for as long as a client's request takes to time out.
         options.replica.heldTicksMax = (5000 + 2 * electionMilliseconds) / heartbeatMilliseconds
+
         // The shortest lease must last longer than an election.
         options.leases.ttlSecondsMin = Int64((electionMilliseconds * 3 / 2 + 999) / 1000)
-        // Shorter leases serve locks and sessions, whose clients watch the time.
+        // Only leases of at least 15 seconds are deferred. Shorter ones serve locks and sessions, which need exact
+        // times.
         (options.leases.deferredSecondsMin, options.leases.deferralNanoseconds) = (15, 4_000_000_000)
         return options
     }
@@ -41,7 +45,7 @@ extension ServerConfiguration {
         flags.force = forceNewCluster ? .given : .absent
         flags.repairs = repairsStore
         flags.expectsCallers = !listenPeerURLs.isEmpty && initialAdvertisePeerURLs.contains { !$0.isDefaultPeerURL }
-        // The token with which this member has joined says nothing about data that were restored since.
+        // The token with which this member has joined says nothing about data that was restored since.
         flags.tokenBootstrap = joinToken.map { $0.member == pki?.joinedAs ? 0 : $0.bootstrap }
         flags.key = pki?.keyDigest
         flags.clusterID = proposedClusterID
@@ -72,6 +76,6 @@ extension ServerConfiguration {
 }
 
 extension ServerURL {
-    /// A cluster with join tokens has the default with https.
+    /// Ignores the scheme, because a cluster with join tokens uses the default address with https.
     var isDefaultPeerURL: Bool { address == ServerURL.localhost(port: 2380).address }
 }

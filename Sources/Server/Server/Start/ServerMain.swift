@@ -15,15 +15,18 @@ package enum ServerMain {
     package static func run(arguments: [String], environment: [String: String]) -> Never {
         let configuration = settings(arguments, environment)
         if configuration.isDryRun { describeConversion(configuration) }
+
         DescriptorLimit.raise()
         let queue: LogQueue
         do { queue = try LogQueue(configuration) } catch {
             ProcessControl.stop(reason: "--log-outputs: \(error)", format: configuration.logFormat)
         }
         _ = WorkerThread.start("martlet-logs") { queue.run() }
+
         martlet_name_files_in_faults(DamageMarker(configuration).path)
         ProcessControl.logViolations(format: configuration.logFormat, log: queue)
         LMDBDamage.handle { FailStop(configuration, log: queue).reading($0) }
+
         TaskThreads.start()
         let (ends, life) = AsyncStream<RestartReason>.makeStream()
         let isRunning = RunningFlag()
@@ -32,11 +35,12 @@ package enum ServerMain {
                 ProcessControl.stop(reason: "\(error)", format: configuration.logFormat, log: queue)
             }
         }
+
         // The main thread must wait for signals here. In the main loop of Swift's runtime, a signal would end the
         // process.
         while true {
             let received = ProcessControl.waitForStop()
-            // A member that is still starting can end at once.
+            // A member that is still starting needs no orderly stop.
             if !isRunning.value.load(ordering: .acquiring) {
                 end(queue)
                 ProcessControl.end(after: received)
@@ -45,8 +49,8 @@ package enum ServerMain {
         }
     }
 
-    /// Reads flags, environment and file. Ends the process if they are invalid, or after a command that runs no member,
-    /// such as `--help`.
+    /// Reads the flags, the environment and the configuration file. Exits if they are invalid, or after a command that
+    /// runs no member, such as `--help`.
     private static func settings(_ arguments: [String], _ environment: [String: String]) -> ServerConfiguration {
         do throws(ConfigurationError) {
             switch try ServerCommand(
@@ -86,10 +90,12 @@ package enum ServerMain {
         logger.info("starting Martlet", metadata: given.startFields)
         for note in given.notes { logger.warning("\(note)") }
         lockCode(logger)
+
         // The lock is held until the process ends. Otherwise a waiting process could take the directory while the
         // member restarts.
         let lock = try await StoreDirectory.waitForLock(given, logger: logger)
         try await VolatileStart.prepare(given, logger: logger)
+
         guard given.isInContainer else { try await runMembers(given, lock, logger, queue, ends, life, isRunning) }
         do { try await runMembers(given, lock, logger, queue, ends, life, isRunning) } catch {
             guard (error as? StartError)?.isFinal == true else { throw error }
@@ -97,7 +103,7 @@ package enum ServerMain {
         }
     }
 
-    /// Runs one member after the other in the locked directory.
+    /// Runs the member in the locked directory, and restarts it whenever it requests that.
     private static func runMembers(
         _ given: ServerConfiguration, _ lock: DirectoryLock, _ logger: Logger, _ queue: LogQueue,
         _ ends: AsyncStream<RestartReason>, _ life: AsyncStream<RestartReason>.Continuation, _ isRunning: RunningFlag
@@ -106,7 +112,8 @@ package enum ServerMain {
         var iterator = ends.makeAsyncIterator()
         var remains: RestartState?
         let lives = RunCount()
-        /// Runs the member until it must restart, and holds on to nothing but its remains.
+
+        /// Runs the member until it must restart. Returning releases the member, so that its store can close.
         func live() async throws {
             let number = lives.value.load(ordering: .acquiring)
             let server = try await RunningMember.launch(
@@ -128,10 +135,12 @@ package enum ServerMain {
                     }
                 })
             isRunning.value.store(true, ordering: .releasing)
+
             let reason: RestartReason = await iterator.next() ?? .signal(SIGTERM)
             if reason.isFinal { await finish(server, reason, configuration, logger, queue, isRunning) }
             remains = await server.suspend(for: reason)
         }
+
         while true {
             // Snapshots and repairs are installed by a restart, so that a store is always opened in the same way.
             try await live()
@@ -160,6 +169,7 @@ package enum ServerMain {
             end(queue)
             ProcessControl.end(after: received)
         }
+
         let message: String =
             if case .removed = reason {
                 "this member was removed from the cluster: its data directory can be deleted"
@@ -173,13 +183,16 @@ package enum ServerMain {
                 // Start scripts wait for these words of etcd.
                 "error": "the member has been permanently removed from the cluster",
             ])
+
         // From here on, a signal stops the process at once.
         if configuration.isInContainer { isRunning.value.store(false, ordering: .releasing) }
         await server.stop(beforeExit: true)
+
         if configuration.isInContainer {
             let container = ContainerStart(configuration: configuration, logger: logger)
             await container.wait("it was removed from the cluster. \(container.remedy)")
         }
+
         end(queue)
         exit(0)
     }

@@ -20,8 +20,8 @@ extension AbsentMember {
     func isRemoved(_ member: MemberID) -> Bool { false }
 }
 
-/// Stands at the peer URLs of a member that has not decided how to start. It notes who calls, tells which members it
-/// knows, and refuses everything else. Any thread.
+/// Handles the peer URLs of a member that has not decided how to start. It records its callers, reports the members
+/// that it knows, and refuses all other calls. Any thread may use it.
 final class StartListener: AbsentMember {
     private static let callersMax = 16
 
@@ -59,7 +59,7 @@ final class StartListener: AbsentMember {
     func membersBytes() -> Bytes { MemberList.encode(member.members) }
     func hasMember(withKey digest: [UInt8]) -> Bool { member.members.contains { $0.key == digest } }
 
-    // No call gets past `refusal` to these.
+    // `refusal` rejects every call before it can reach the methods below.
     private static let starting = RPCStatus(.unavailable, "the member is starting")
     func wasRemoved() {}
     func probeBytes(for member: MemberID) -> Bytes { Bytes() }

@@ -4,10 +4,13 @@ import MartletPrimitives
 import NIOCore
 import Synchronization
 
-/// Collects the `StartReport` of a process, over all lives of its member. Any thread.
+/// Collects the `StartReport` of a process, across all restarts of its member. Any thread may use it.
+///
+/// A stranger is a caller from another cluster. A rival belongs to a second cluster that descends from the same data. A
+/// duplicate is a moved member that also runs on its old machine. Each note expires unless it is renewed.
 final class StartNotes: Sendable {
     private static let strangersMax = 4
-    /// A member that runs dials an address again within seconds.
+    /// How long a stranger is reported. One that keeps running dials again within seconds.
     private static let strangerTime = TimeAmount.seconds(60)
 
     private struct Stranger {
@@ -15,7 +18,7 @@ final class StartNotes: Sendable {
         let forgottenAt: NIODeadline
     }
 
-    /// A member that suspects a split looks again within seconds.
+    /// How long a rival is remembered. A member that suspects a split checks again within seconds.
     private static let rivalTime = TimeAmount.seconds(30)
     private static let rivalsMax = 8
 
@@ -56,8 +59,10 @@ final class StartNotes: Sendable {
                 sightings.append(Sighting(rival: rival, firstAt: now, forgottenAt: now + Self.rivalTime))
                 return false
             }
+
             sightings[position].rival = rival
             sightings[position].forgottenAt = now + Self.rivalTime
+
             guard !sightings[position].isConfirmed, now >= sightings[position].firstAt + patience else { return false }
             sightings[position].isConfirmed = true
             return true

@@ -11,8 +11,9 @@ import MartletSystemIO
 import NIOCore
 import Synchronization
 
-/// Carries out the steps of `StartPlan` on this machine, until the member serves or refuses. `MemberStart` does the part
-/// of each step that the simulator shares. Owner: the `StartThread`.
+/// Runs the steps of `StartPlan` on this machine, until the member serves or refuses to start. Each step has three
+/// phases: `prepare`, the part that the simulator shares (`MemberStart.execute`), and `complete`. Owner: the
+/// `StartThread`.
 final class StartSteps {
     /// A member whose store differs can still vote. So it waits only this long for another member's store.
     private static let patienceWithStore = TimeAmount.seconds(30)
@@ -24,7 +25,7 @@ final class StartSteps {
     private let options: MemberOptions
     private let start: MemberStart
     private let questions: PeerQuestions
-    /// Nil before the first look, and while the store's file does not open or is replaced.
+    /// Nil before the first inspection, and while the store's file cannot be opened or is being replaced.
     private var directory: StoreDirectory?
     private var repairAttempt: Bool?
 
@@ -62,7 +63,8 @@ final class StartSteps {
 
     // MARK: Steps
 
-    /// Writes the note before the log changes: a disk that cannot take the note must not get repairs without a limit.
+    /// Writes the files that must exist before a step runs. The repair note counts the repairs, so it is written before
+    /// the log changes. Otherwise a disk that cannot store the note would be repaired without limit.
     private func prepare(_ step: StartStep) throws {
         switch step {
         case .replaceLog(let cluster, _), .moveAside(let cluster?, _): try note(cluster, countsRepair: true)
@@ -70,7 +72,8 @@ final class StartSteps {
         case .join(let cluster, recovers: true):
             try configuration.lostLog.beginRecovery(wasEmpty: true)
             try note(cluster, countsRepair: false)
-        // The same force may be given on the other hosts, and nobody would dial anybody afterwards.
+        // The other hosts may be forced too. Without the former peers' URLs, no member would dial another and notice
+        // the split.
         case .force:
             let urls: [String] = start.facts.known?.others.flatMap(\.peerURLs) ?? []
             try FormerPeers.add(urls, in: configuration.directory.log, SystemFileSystem())
@@ -95,13 +98,13 @@ final class StartSteps {
             directory = nil
             let patience: TimeAmount? = isUsable ? Self.patienceWithStore : nil
             repairAttempt = try StartThread.wait { [ports = earlier.ports, tls = earlier.flags.peerTLS] in
-                // Probes must be answered meanwhile.
+                // Health probes need responses while the store is fetched.
                 try await ports.listen()
                 return try await StoreRepair(configuration, logger: logger)
                     .run(reason: reason, patience: patience, tls: tls, ports)
             }
         case .moveAside: try moveStoreAside()
-        // The note goes last. While it stays, a start that was interrupted waits for the old cluster again.
+        // The note is removed last. As long as it exists, an interrupted start waits for the old cluster again.
         case .beginAnew: try RepairNote.remove(configuration)
         case .ignoreForce(let reason): earlier.ports.metrics.start.noteIgnoredForce(because: reason.text)
         default: break
@@ -116,6 +119,7 @@ final class StartSteps {
             directory = opened
             backend = .success(opened.backend)
         } catch { backend = .failure(error) }
+
         let note = RepairNote(reading: configuration)
         try start.inspect(
             at: backend, verifiesAll: wasDamaged, noted: note?.membership, allowsRepair: note?.allowsRepair ?? true)
@@ -163,14 +167,17 @@ final class StartSteps {
             RepairNote(reading: configuration) ?? RepairNote(clusterID: cluster.clusterID, memberID: cluster.memberID)
         note.membership = cluster
         if countsRepair { note.countRepair() }
+
         try SystemFileSystem().createDirectoryAndParents(configuration.directory.log)
         try note.write(configuration)
     }
 
-    /// An empty store stays, so that it does not take the place of the one that an earlier repair has kept.
+    /// Moves a damaged store aside. An empty store stays, so that it does not overwrite the store that an earlier
+    /// repair has moved aside.
     private func moveStoreAside() throws {
         guard directory?.isEmpty != true else { return }
         directory = nil
+
         let files = SystemFileSystem()
         let layout: DataLayout = configuration.layout
         if try files.exists(layout.store) { try files.rename(layout.store, to: layout.damagedStore) }
@@ -180,13 +187,16 @@ final class StartSteps {
     private func serve(_ random: inout PRNG) throws -> OpenedMember {
         guard let directory else { invariantFailed("the plan serves a store that is not open") }
         for note in directory.notes { logger.warning("\(note)") }
+
         let core: MemberParts = try start.serve(random: &random)
         DamageMarker(configuration).clear()
         configuration.directory.linkEarlierPaths()
         earlier.ports.metrics.start.noteDisk(wasEmpty: try configuration.lostLog.wasEmpty())
+
         let ended: [EndedHistory] = EndedHistory.list(
             core.store.meta(EndedHistory.metaKey), clusterID: core.identity.clusterID)
-        // The cluster of a history that was given up on this host may run on, and must not stop for this member.
+        // A cluster whose history this host has abandoned may still run elsewhere, and must not stop because of this
+        // member.
         let restored: [Ancestor] = Ancestor.list(core.store.meta(Ancestor.metaKey)).filter { !$0.isGivenUp }
         return OpenedMember(
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,

@@ -16,6 +16,7 @@ enum StartThread {
                 done.resume()
             }
         }
+
         thread?.join()
         return try outcome.take()
     }

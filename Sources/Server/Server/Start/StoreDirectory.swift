@@ -45,6 +45,7 @@ struct StoreDirectory {
                         metadata: ["data-dir": "\(configuration.effectiveDataDirectory)", "reason": "\(error)"])
                 }
             }
+
             polls += 1
             try? await Task.pause(for: .milliseconds(lockPollMilliseconds))
         }
@@ -67,12 +68,14 @@ struct StoreDirectory {
         let fileSystem = SystemFileSystem()
         let directory = configuration.directory
         let store = directory.layout.snap
+
         do {
             try directory.refuseLogWithoutStore()
             try fileSystem.createDirectoryAndParents(parentDirectory(of: directory.log))
             try fileSystem.createDirectoryAndParents(store)
             try lock.coverStore()
             try SnapshotInstall.removeLeftover(in: store, fileSystem)
+
             var options = LMDBOptions()
             options.isSyncOff = configuration.unsafeNoFsync
             options.defersPageCheck = !checksAllPages
@@ -80,6 +83,7 @@ struct StoreDirectory {
             options.addsCatalog = true
             let backend = try LMDBBackend.open(path: directory.layout.store, options: options)
             try fileSystem.syncDirectory(store)
+
             let image = try backend.makeReader()
             try image.begin()
             defer { image.end() }
@@ -98,6 +102,7 @@ struct StoreDirectory {
     private static func notes(on directory: String) -> [String] {
         var about = stat()
         guard stat(directory, &about) == 0, about.st_mode & 0o077 != 0 else { return [] }
+
         let mode = String(about.st_mode & 0o7777, radix: 8)
         return [
             "the data directory \(directory) has mode \(mode): other users may read or change the data; 700 is recommended"
@@ -111,6 +116,7 @@ struct StoreDirectory {
         let found = [directory.layout.snap, log].compactMap { (path: String) -> String? in
             martlet_network_file_system(path).map { "\(path) is on \(String(cString: $0))" }
         }
+
         guard !found.isEmpty else { return [] }
         return [
             found.joined(separator: " and ")

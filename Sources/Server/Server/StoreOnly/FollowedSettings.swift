@@ -20,7 +20,7 @@ struct FollowedSettings: Equatable, Sendable {
             + "election-timeout=\(configuration.electionMilliseconds) pre-vote=\(configuration.preVote)"
     }
 
-    /// Nil if the member has none.
+    /// Returns nil if the member has saved no settings.
     init?(savedIn pki: MemberPKI) {
         guard let bytes = try? SecretFile.read(pki.settingsFile) else { return nil }
         text = String(decoding: bytes, as: UTF8.self)
@@ -28,7 +28,7 @@ struct FollowedSettings: Equatable, Sendable {
 
     func save(in pki: MemberPKI) throws { try pki.write(Array(text.utf8), to: pki.settingsFile) }
 
-    /// Nil if a value is invalid.
+    /// Returns the configuration with these settings; nil if a value is invalid.
     func applied(to given: ServerConfiguration) -> ServerConfiguration? {
         var configuration: ServerConfiguration = given
         let followed: [Substring] = FollowedSettings(given).pairs.map(\.name)
@@ -46,7 +46,7 @@ struct FollowedSettings: Equatable, Sendable {
 }
 
 extension ServerConfiguration {
-    /// These settings with those that the member has saved from the servers.
+    /// Returns this configuration, overridden by the settings that the member has saved from the servers.
     func followingServers(_ logger: Logger) -> ServerConfiguration {
         guard !forceNewCluster, let saved = pki.flatMap({ FollowedSettings(savedIn: $0) }),
             let followed = saved.applied(to: self)

@@ -30,7 +30,8 @@ extension Flag {
     }
 }
 
-/// The value of `--store-only`: where the servers reach this member. Clients use the port below the peers'.
+/// The value of `--store-only`: the address at which the servers reach this member. The client port is the peer port
+/// minus one.
 struct StoreOnlyAddress: Sendable {
     private static let defaultPort: Int = 2380
 
@@ -43,6 +44,7 @@ struct StoreOnlyAddress: Sendable {
         let end: String.Index = (hasPort ? text.lastIndex(of: ":") : nil) ?? text.endIndex
         host = text[..<end].filter { !"[]".contains($0) }
         peerPort = hasPort ? Int(text[end...].dropFirst()) ?? 0 : Self.defaultPort
+
         guard !["", "ADDRESS", "0.0.0.0", "::"].contains(host), (2...65_535).contains(peerPort),
             host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-.:".contains($0)) })
         else {
@@ -74,6 +76,7 @@ extension ServerConfiguration {
                 "--store-only needs --join with the code from `martletctl invite --store-only`. It cannot create a "
                     + "cluster, and cannot use the token of a server")
         }
+
         return (storeOnly.urls + [("name", "store-only")]).filter { !given.contains($0.flag) }.map {
             Setting(name: $0.flag, value: $0.text, source: "--store-only")
         }
