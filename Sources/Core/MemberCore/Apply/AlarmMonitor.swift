@@ -41,7 +41,10 @@ package struct AlarmMonitor: Sendable {
             return nil
         }
 
-        if wanted != proposed { (patience, nextProposal) = (Self.retry, now) }
+        if wanted != proposed {
+            patience = Self.retry
+            nextProposal = now
+        }
         guard now >= nextProposal else { return nil }
 
         proposed = wanted

@@ -35,7 +35,8 @@ package struct AppliedView: Equatable, Sendable {
     package var isStoreOnly: Bool
 
     package init(_ stateMachine: StateMachine) {
-        let (state, member) = (stateMachine.published.withLock { $0 }, stateMachine.identity.memberID)
+        let state = stateMachine.published.withLock { $0 }
+        let member = stateMachine.identity.memberID
 
         appliedIndex = stateMachine.store.appliedIndex
         hasNoSpaceAlarm = state.alarms.contains { $0.kind == .noSpace }

@@ -29,7 +29,7 @@ package struct ApplyTurn {
     /// Applied bytes since the replica was last woken.
     private var silentBytes = 0
     /// The value of `StateMachine.bootstrap` that the replica knows.
-    private var toldBootstrap: UInt64
+    private var reportedBootstrap: UInt64
     /// Another thread hashes compactions, or is about to.
     private var isHashing = false
     /// The earliest time for the next step of a sweep.
@@ -48,7 +48,7 @@ package struct ApplyTurn {
         self.sweepPauseNanoseconds = sweepPauseNanoseconds
         spaceAlarms = SpaceAlarms(quota: quota, member: stateMachine.identity.memberID)
         published = AppliedView(stateMachine)
-        toldBootstrap = stateMachine.bootstrap.load(ordering: .relaxed)
+        reportedBootstrap = stateMachine.bootstrap.load(ordering: .relaxed)
     }
 
     // MARK: Entries and reads
@@ -100,8 +100,8 @@ package struct ApplyTurn {
         actions.published = published
 
         let bootstrap = stateMachine.bootstrap.load(ordering: .relaxed)
-        if bootstrap != toldBootstrap {
-            toldBootstrap = bootstrap
+        if bootstrap != reportedBootstrap {
+            reportedBootstrap = bootstrap
             actions.replicaEvents.append(.founded(bootstrap))
             actions.wakesReplica = true
         }

@@ -80,9 +80,14 @@ struct SpaceAlarms {
     /// The size that is compared with the quota.
     private mutating func countedBytes(_ numbers: StoreNumbers, _ view: ApplyView, now: UInt64) -> Int {
         let isExceeded = quota.isExceeded(liveBytes: numbers.liveBytes, growth: 0)
-        exceededSince = isExceeded && numbers.isSwept ? exceededSince ?? now : nil
+        if isExceeded, numbers.isSwept {
+            exceededSince = exceededSince ?? now
+        } else {
+            exceededSince = nil
+        }
 
         let isSettled = numbers.isSwept && exceededSince.map { now - $0 >= Self.followerPatience } ?? true
-        return view.isFollower && !isSettled ? numbers.liveBytes - numbers.historyBytes : numbers.liveBytes
+        let ignoresHistory = view.isFollower && !isSettled
+        return ignoresHistory ? numbers.liveBytes - numbers.historyBytes : numbers.liveBytes
     }
 }

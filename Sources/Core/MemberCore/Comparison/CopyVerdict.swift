@@ -21,16 +21,16 @@ package enum CopyVerdict: Equatable {
     package init(of own: MemberID, among hashes: [MemberID: MemberHashes], voters: [MemberID]) {
         let marks = hashes[own]?.marks ?? []
         let others = voters.filter { $0 != own }.sorted()
-        let answered = others.filter { hashes[$0]?.marks.first.map { $0.index == marks.first?.index } == true }
-        let differing = answered.filter { hashes[$0]?.marks != marks }
+        let responders = others.filter { hashes[$0]?.marks.first.map { $0.index == marks.first?.index } == true }
+        let differing = responders.filter { hashes[$0]?.marks != marks }
         guard !differing.isEmpty else {
-            self = answered == others ? .confirmed : .open
+            self = responders == others ? .confirmed : .open
             return
         }
 
         switch StartComparison(of: own, among: hashes.marks, voters: voters, copies: hashes.copies) {
         case .agrees: self = .outvotes(differing)
-        case .undecided: self = answered == others ? .contested(by: differing) : .open
+        case .undecided: self = responders == others ? .contested(by: differing) : .open
         case .differs: self = .wrong
         }
     }

@@ -15,8 +15,11 @@ package enum StartComparison: Equatable {
         of own: MemberID, among marks: [MemberID: [StateHashMark]], voters: [MemberID], copies: [MemberID] = []
     ) {
         let suspects = StateSuspect.among(marks, voters: voters, copies: copies, waitsForAll: false).suspects
-        let suspect = suspects.first { $0.member == own }
-        self = suspect.map { $0.isProven ? .differs($0) : .undecided($0) } ?? .agrees
+        guard let suspect = suspects.first(where: { $0.member == own }) else {
+            self = .agrees
+            return
+        }
+        self = suspect.isProven ? .differs(suspect) : .undecided(suspect)
     }
 
     /// A new store and a snapshot that was just verified are not compared.

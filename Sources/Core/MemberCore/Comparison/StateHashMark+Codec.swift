@@ -10,8 +10,8 @@ extension StateHashMark {
     package static func encode(_ all: [StateHashMark]) -> Bytes {
         let marks = all.suffix(StateHashes.marksMax)
         return Bytes(count: marks.count * encodedBytes) { buffer in
-            for (place, mark) in marks.enumerated() {
-                let offset = place * encodedBytes
+            for (position, mark) in marks.enumerated() {
+                let offset = position * encodedBytes
                 buffer.storeBytes(of: mark.index.rawValue.littleEndian, toByteOffset: offset, as: UInt64.self)
                 buffer.storeBytes(of: mark.hash.littleEndian, toByteOffset: offset + 8, as: UInt32.self)
             }

@@ -33,39 +33,39 @@ package struct StateSuspect: Sendable, Hashable {
         var isDecided = true
 
         for index in Set(marks.values.joined().map(\.index)).sorted() {
-            var groups: [UInt32: [MemberID]] = [:]
+            var membersByHash: [UInt32: [MemberID]] = [:]
             for member in marks.keys.sorted() {
                 guard let mark = marks[member]?.first(where: { $0.index == index }) else { continue }
-                groups[mark.hash, default: []].append(member)
+                membersByHash[mark.hash, default: []].append(member)
             }
 
-            let witnesses = groups.mapValues { members in
+            let countedMembers = membersByHash.mapValues { members in
                 let originals = members.filter { !copies.contains($0) }
                 return originals.count > 1 ? members : originals
             }
-            let votes = witnesses.mapValues { members in members.count { voters.contains($0) } }
-            var right = votes.first { $0.value * 2 > voters.count }?.key
-            if right == nil {
+            let votes = countedMembers.mapValues { members in members.count { voters.contains($0) } }
+            var correctHash = votes.first { $0.value * 2 > voters.count }?.key
+            if correctHash == nil {
                 // Members that are already proven wrong do not count as a disagreement.
-                let open = groups.filter { !$0.value.allSatisfy { suspects[$0]?.isProven == true } }
-                guard open.count > 1 else { continue }
+                let contenders = membersByHash.filter { !$0.value.allSatisfy { suspects[$0]?.isProven == true } }
+                guard contenders.count > 1 else { continue }
 
-                isDecided = groups.values.joined().count { voters.contains($0) } == voters.count
+                isDecided = membersByHash.values.joined().count { voters.contains($0) } == voters.count
                 guard isDecided || !waitsForAll else { continue }
-                let count = groups.values.reduce(0) { $0 + $1.count }
-                right = witnesses.first { count > 2 && $0.value.count * 2 > count }?.key
+                let count = membersByHash.values.reduce(0) { $0 + $1.count }
+                correctHash = countedMembers.first { count > 2 && $0.value.count * 2 > count }?.key
             } else {
                 isDecided = true
             }
 
-            for (hash, members) in groups {
+            for (hash, members) in membersByHash {
                 for member in members {
-                    if hash == right {
+                    if hash == correctHash {
                         suspects[member] = nil
                     } else {
                         let first = suspects[member]?.first ?? index
                         suspects[member] = StateSuspect(
-                            member: member, first: first, newest: index, isProven: right != nil)
+                            member: member, first: first, newest: index, isProven: correctHash != nil)
                     }
                 }
             }

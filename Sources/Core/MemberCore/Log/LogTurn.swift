@@ -63,7 +63,8 @@ package struct LogTurn {
 
     /// The time that the owner may sleep without an item.
     package var patienceNanoseconds: UInt64 {
-        isBehind || isDiskFull || keepsDamagedSegment ? Self.fullPatienceNanoseconds : Self.checkNanoseconds
+        let needsRetry = isBehind || isDiskFull || keepsDamagedSegment
+        return needsRetry ? Self.fullPatienceNanoseconds : Self.checkNanoseconds
     }
 
     // MARK: Writing

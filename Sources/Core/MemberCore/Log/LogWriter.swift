@@ -21,13 +21,13 @@ package final class LogWriter {
     /// The hard state that was written last; nil before the first one.
     private var lastHardState: HardState?
     /// The pending sync and messages of batches that are already written, including by calls that threw `.noSpace`.
-    private var owed = Owed()
+    private var pending = PendingWork()
     /// This member no longer needs the entries at or before this index.
     private var unneeded: LogIndex
     /// The log's first index as last reported by `takeNewFirstIndex`.
-    private var toldFirst: LogIndex
+    private var reportedFirstIndex: LogIndex
     /// The number of segments that had been begun when disk space was last reserved.
-    private var checkedAfter: UInt64?
+    private var segmentsAtLastCheck: UInt64?
     /// The latest time for the next check of disk space, in nanoseconds.
     private var checksAgainAt: UInt64 = 0
     /// Called between the writes of a round and their sync, so that an owner with a clock can measure each.
@@ -40,7 +40,7 @@ package final class LogWriter {
         self.log = log
         self.syncsEntries = syncsEntries
         self.unneeded = unneeded
-        toldFirst = log.firstIndex
+        reportedFirstIndex = log.firstIndex
     }
 
     /// Bytes of the log on disk.
@@ -71,17 +71,17 @@ package final class LogWriter {
 
             let isVote = hardState.map { $0.term != lastHardState?.term || $0.vote != lastHardState?.vote } ?? false
             lastHardState = hardState ?? lastHardState
-            owed.add(batch, maySync: syncsEntries || isVote)
+            pending.add(batch, maySync: syncsEntries || isVote)
             written += 1
         }
 
         onWritten?()
-        if owed.mustSync { try log.sync() }
+        if pending.mustSync { try log.sync() }
 
-        let paid = owed
-        owed = Owed()
+        let completed = pending
+        pending = PendingWork()
         return LogProgress(
-            durableThrough: last.number, messages: paid.messages, didSync: paid.mustSync)
+            durableThrough: last.number, messages: completed.messages, didSync: completed.mustSync)
     }
 
     /// Appends `entries`. If the disk is full, deletes the segments kept for lagging members and tries again.
@@ -114,9 +114,9 @@ package final class LogWriter {
     /// Returns the log's first index if it has changed since the last call, through a cut or a full disk. The caller
     /// reports it with `ReplicaEvent.logBegins`.
     package func takeNewFirstIndex() -> LogIndex? {
-        guard log.firstIndex != toldFirst else { return nil }
-        toldFirst = log.firstIndex
-        return toldFirst
+        guard log.firstIndex != reportedFirstIndex else { return nil }
+        reportedFirstIndex = log.firstIndex
+        return reportedFirstIndex
     }
 
     /// Reads entries back for a member that lags, and returns the response to `LogItem.read`.
@@ -141,12 +141,12 @@ package final class LogWriter {
     ///   has room for the entries that cannot be refused.
     package func reserve(now: UInt64) throws(WALError) -> Bool {
         let begun = log.statistics.segmentsStarted
-        if checkedAfter != begun || now >= checksAgainAt {
+        if segmentsAtLastCheck != begun || now >= checksAgainAt {
             if log.isSpaceScarce { _ = try log.releaseSpace(through: unneeded) }
             do throws(WALError) { try log.reserveNextSegment() } catch {
                 guard error.code == .noSpace else { throw error }
             }
-            checkedAfter = begun
+            segmentsAtLastCheck = begun
             checksAgainAt = now + (log.isNextSegmentReserved ? Self.checkPeriod : Self.fullCheckPeriod)
         }
 
@@ -160,7 +160,7 @@ package final class LogWriter {
     package func close() throws(WALError) { try log.close() }
 
     /// The sync and the messages that are still pending for written batches.
-    private struct Owed {
+    private struct PendingWork {
         var mustSync = false
         var messages: [Message] = []
 

@@ -68,7 +68,8 @@ extension Opening {
     func mayOthersHaveStarted(besides own: MemberID) throws(StartError) -> Bool {
         let others: [ClusterMember] = try finalTable(keepsLeaving: true).members.filter { $0.id != own }
         let publishers: [MemberID] = laterEntries.compactMap(Self.publisher)
-        return others.count { !$0.isLearner } > 1 || others.contains { $0.isStarted || publishers.contains($0.id) }
+        let mayHaveOwnQuorum: Bool = others.count { !$0.isLearner } > 1
+        return mayHaveOwnQuorum || others.contains { $0.isStarted || publishers.contains($0.id) }
     }
 
     /// The member whose name and client URLs the entry publishes; nil for any other entry.

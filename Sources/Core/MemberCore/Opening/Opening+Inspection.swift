@@ -64,8 +64,14 @@ extension Opening {
             let isUntouched: Bool =
                 origin.start == Bootstrap.position && file.lastIndex == Bootstrap.position.index
                 && file.hardState.term == Bootstrap.position.term
-            if isUntouched { disk.store = .empty }
-            disk.log = origin.start == .zero ? .waiting : isUntouched ? .untouched : .sound
+            if origin.start == .zero {
+                disk.log = .waiting
+            } else if isUntouched {
+                disk.store = .empty
+                disk.log = .untouched
+            } else {
+                disk.log = .sound
+            }
         } catch { disk.log = StartFacts.Log(error) }
     }
 
@@ -95,7 +101,8 @@ extension Opening {
         if store.meta(MetaKeys.installed).flatMap(MetaKeys.parseBigEndian) == applied.index.rawValue { return .sound }
 
         log = nil
-        let (last, term): (LogIndex, Term?) = (file.lastIndex, file.term(at: applied.index))
+        let last: LogIndex = file.lastIndex
+        let term: Term? = file.term(at: applied.index)
         try file.close()
         guard last >= applied.index else {
             return .lost(

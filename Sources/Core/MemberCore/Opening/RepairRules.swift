@@ -72,7 +72,8 @@ package struct RepairRules: Sendable {
         let theirs = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian) ?? 0
         if bootstrap != 0, theirs != 0, theirs != bootstrap { return .otherFounding }
         // An image from before the cluster's first request has no bootstrap ID yet.
-        if last.index < indexMin || bootstrap != 0 && theirs == 0 { return .tooOld }
+        let lacksBootstrapID = bootstrap != 0 && theirs == 0
+        if last.index < indexMin || lacksBootstrapID { return .tooOld }
 
         // The image and this log must agree on the term of the last entry that both have committed.
         let shared = min(last.index, committed)

@@ -44,7 +44,8 @@ package struct SnapshotReceiver {
     /// reports the other bootstrap, asks for the nonce, or tells the leader how far the logs match.
     package var needsImage: Bool {
         let isOtherBootstrap = bootstrap != 0 && offer.bootstrap != 0 && bootstrap != offer.bootstrap
-        return !isOtherBootstrap && !mayBeForged && !(isEmpty && offer.knowsReceiver) && index > committed.index
+        let wasWiped = isEmpty && offer.knowsReceiver
+        return !isOtherBootstrap && !mayBeForged && !wasWiped && index > committed.index
     }
 
     /// Checks the values in the image's header.

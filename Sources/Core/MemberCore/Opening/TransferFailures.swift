@@ -34,8 +34,10 @@ package struct TransferFailures: Equatable, Sendable {
 
     /// - Parameter now: the machine's uptime in seconds.
     package func allowsTransfer(freeBytes free: Int64, now: Int64) -> Bool {
-        count < Self.countMax || free - freeBytes >= max(freeBytes / 10, Self.growthBytesMin)
-            || RepairRules.secondsPassed(since: time, now: now) >= Self.pauseSeconds
+        if count < Self.countMax { return true }
+
+        let hasMoreRoom = free - freeBytes >= max(freeBytes / 10, Self.growthBytesMin)
+        return hasMoreRoom || RepairRules.secondsPassed(since: time, now: now) >= Self.pauseSeconds
     }
 
     /// Counts a failure. Call it after the incomplete image was removed, so that a full disk has room for the file.

@@ -12,7 +12,8 @@ struct AcknowledgementTimes {
         mutating func update(match: LogIndex, now: UInt64) {
             guard let (index, since) = awaited else { return }
             if match >= index {
-                (nanoseconds, awaited) = (now - since, nil)
+                nanoseconds = now - since
+                awaited = nil
             } else {
                 nanoseconds = max(nanoseconds, now - since)
             }

@@ -23,12 +23,14 @@ struct ApplyMonitor {
     ///   - handedOut: the last entry that the state machine was given.
     ///   - nanoseconds: the length of a tick.
     mutating func tick(applied: LogIndex, handedOut: LogIndex, commit: LogIndex, nanoseconds: UInt64) {
-        stalledNanoseconds = applied == self.applied && applied < handedOut ? stalledNanoseconds + nanoseconds : 0
+        let isStalled = applied == self.applied && applied < handedOut
+        stalledNanoseconds = isStalled ? stalledNanoseconds + nanoseconds : 0
         self.applied = applied
 
         periodAgeNanoseconds += nanoseconds
         guard periodAgeNanoseconds >= Self.periodNanoseconds else { return }
-        (commits, periodAgeNanoseconds) = ((commits.current, commit), 0)
+        commits = (previous: commits.current, current: commit)
+        periodAgeNanoseconds = 0
     }
 
     mutating func hear(_ member: MemberID, applied: LogIndex) { peers[member] = applied }

@@ -97,13 +97,13 @@ package struct AutoCompactor {
         let isScheduled =
             switch policy {
             case .off: false
-            case .revisions: isRevisionsTurn(now)
-            case .periodic(let seconds): isPeriodsTurn(UInt64(seconds * Double(Self.second)), now, current)
+            case .revisions: isRevisionCompactionDue(now)
+            case .periodic(let seconds): isPeriodicCompactionDue(UInt64(seconds * Double(Self.second)), now, current)
             }
 
         guard let expendable = expendable(now: now, current) else { return nil }
         if isScheduled { return compact(to: expendable, .scheduled) }
-        return early(now: now, space, expendable: expendable)
+        return earlyCompaction(now: now, space, expendable: expendable)
     }
 
     /// The compaction to propose now for a store that has no policy, but an API server: the older half of a history
@@ -129,14 +129,14 @@ package struct AutoCompactor {
         }
     }
 
-    private mutating func isRevisionsTurn(_ now: UInt64) -> Bool {
+    private mutating func isRevisionCompactionDue(_ now: UInt64) -> Bool {
         if nextSample == 0 { nextSample = now + Self.revisionsInterval }
         guard now >= nextSample else { return false }
         nextSample = now + Self.revisionsInterval
         return true
     }
 
-    private mutating func isPeriodsTurn(_ period: UInt64, _ now: UInt64, _ current: Int64) -> Bool {
+    private mutating func isPeriodicCompactionDue(_ period: UInt64, _ now: UInt64, _ current: Int64) -> Bool {
         guard now >= nextSample else { return false }
 
         let interval = min(period, 3600 * Self.second)
@@ -153,7 +153,7 @@ package struct AutoCompactor {
         return true
     }
 
-    private mutating func early(now: UInt64, _ space: HistorySpace, expendable: Int64) -> Compaction? {
+    private mutating func earlyCompaction(now: UInt64, _ space: HistorySpace, expendable: Int64) -> Compaction? {
         let sinceLast = sinceEarly(now)
         guard isSettled(now: now, space), space.isLarge else { return nil }
 

@@ -9,7 +9,7 @@ package struct CommitMonitor {
     /// The shortest time in which a client's request can time out.
     package static let patienceNanoseconds: UInt64 = 5_000_000_000
     /// Responses are ignored for this long after the wait begins, because their senders may have failed since.
-    private static let deafNanoseconds: UInt64 = 1_000_000_000
+    private static let listeningDelayNanoseconds: UInt64 = 1_000_000_000
     /// A connection that hangs is replaced within this time, and the new one carries heartbeats again.
     private static let silenceNanosecondsMax: UInt64 = 10_000_000_000
 
@@ -22,7 +22,7 @@ package struct CommitMonitor {
     package init() {}
 
     /// False while entries are committed in time. `hear` and `isStalled` need not be called then.
-    package var isListening: Bool { waitedNanoseconds >= Self.deafNanoseconds }
+    package var isListening: Bool { waitedNanoseconds >= Self.listeningDelayNanoseconds }
 
     package mutating func hear(_ member: MemberID, now: UInt64) { if isListening { heard[member] = now } }
 
@@ -39,9 +39,9 @@ package struct CommitMonitor {
     }
 
     package func isStalled(at own: MemberID, voters: [MemberID], now: UInt64) -> Bool {
-        let answering = voters.count { voter in
+        let responding = voters.count { voter in
             voter == own || heard[voter].map { now < $0 + Self.silenceNanosecondsMax } == true
         }
-        return waitedNanoseconds >= Self.patienceNanoseconds && answering > voters.count / 2
+        return waitedNanoseconds >= Self.patienceNanoseconds && responding > voters.count / 2
     }
 }

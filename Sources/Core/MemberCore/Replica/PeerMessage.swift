@@ -35,7 +35,9 @@ package struct PeerMessage: Sendable {
 
     /// Any thread may decode.
     package init(_ wire: Message) {
-        (from, nonce, echo) = (wire.from, wire.nonce, wire.echo)
+        from = wire.from
+        nonce = wire.nonce
+        echo = wire.echo
         claim =
             switch wire.type {
             case .vote, .preVote: .candidate

@@ -20,7 +20,7 @@ extension Replica {
 
     /// Sends proposals to the leader, in messages of bounded size.
     func forward(_ proposals: ArraySlice<Proposal>) {
-        var part: [Proposal] = []
+        var batch: [Proposal] = []
         var bytes = 0
         for proposal in proposals {
             if proposal.isLeaderOnly {
@@ -28,30 +28,30 @@ extension Replica {
                 continue
             }
 
-            if bytes + proposal.payload.count > Self.messageBytesMax, !part.isEmpty {
-                forward(part)
-                part = []
+            if bytes + proposal.payload.count > Self.messageBytesMax, !batch.isEmpty {
+                forward(batch)
+                batch = []
                 bytes = 0
             }
-            part.append(proposal)
+            batch.append(proposal)
             bytes += proposal.payload.count
         }
 
-        if !part.isEmpty { forward(part) }
+        if !batch.isEmpty { forward(batch) }
     }
 
-    private func forward(_ part: [Proposal]) {
+    private func forward(_ batch: [Proposal]) {
         let forward = submitted.forward(
-            part, to: raft.leader, term: raft.term, tick: tick, bytesMax: options.forwardedBytesMax)
+            batch, to: raft.leader, term: raft.term, tick: tick, bytesMax: options.forwardedBytesMax)
         if let forward { return send([forward]) }
 
-        for proposal in part { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
+        for proposal in batch { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
     }
 
     private func send(_ forwards: [SubmittedProposals.Forward]) {
         for forward in forwards {
             let identity = ForwardIdentity(
-                life: options.firstContext, number: forward.number, lowestNumber: submitted.lowestNumber)
+                process: options.firstContext, number: forward.number, lowestNumber: submitted.lowestNumber)
             let payloads = forward.proposals.map(\.payload)
             outbox.append(.proposals(identity, term: forward.term, payloads: payloads, from: id, to: forward.leader))
         }
@@ -72,12 +72,12 @@ extension Replica {
     }
 
     func receive(receipt identity: ForwardIdentity, isTaken: Bool) {
-        guard identity.life == options.firstContext else { return }
-        guard let (answered, lost) = submitted.acknowledge(identity.number, tick: tick) else { return }
+        guard identity.process == options.firstContext else { return }
+        guard let (acknowledged, lost) = submitted.acknowledge(identity.number, tick: tick) else { return }
 
         if !isTaken {
-            submitted.remove(answered.proposals)
-            for proposal in answered.proposals { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
+            submitted.remove(acknowledged.proposals)
+            for proposal in acknowledged.proposals { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
         }
         send(lost)
     }

@@ -13,7 +13,7 @@ extension Replica {
         // Earlier proposals are submitted first, because this event may end or transfer the leadership.
         submitProposals()
         switch event {
-        case .tick: timePasses()
+        case .tick: handleTick()
         case .propose: break
         case .proposeChange(let id, let change, let kind, let payload):
             propose(HeldProposals.Change(id: id, change: change, kind: kind, payload: payload, tick: tick))
@@ -54,7 +54,7 @@ extension Replica {
         }
     }
 
-    private func timePasses() {
+    private func handleTick() {
         tick += 1
         tickAcceptance()
         raft.tick()
@@ -63,16 +63,16 @@ extension Replica {
         repeatForwards()
 
         guard tick > UInt64(options.heldTicksMax) else { return }
-        let past = tick - UInt64(options.heldTicksMax)
+        let expiryTick = tick - UInt64(options.heldTicksMax)
         if !held.isEmpty {
-            let expired = held.expire(through: past)
+            let expired = held.expire(through: expiryTick)
             for proposal in expired.proposals { dropped.append((proposal.id, .noLeader)) }
             for change in expired.changes { dropped.append((change.id, change.reason)) }
         }
 
         // Expiring the submitted proposals scans all of them, so it does not run at every tick.
-        if tick % 8 == 0, !submitted.isEmpty { submitted.expire(through: past) }
-        refusedReads += reads.expire(through: past)
+        if tick % 8 == 0, !submitted.isEmpty { submitted.expire(through: expiryTick) }
+        refusedReads += reads.expire(through: expiryTick)
     }
 
     private func changeApplied(_ index: LogIndex, _ change: ConfigurationChange?) {
@@ -121,8 +121,9 @@ extension Replica {
 
             // A proof of loss counts only in a confirmed message. The same holds for a vote request to an empty member:
             // if it was meant for an earlier process, the candidate may have learned since that this member has served.
-            let mayKnow = loss != nil || isEmpty && asksForVote && message.index > Bootstrap.position.index
-            if mayKnow, !isConfirmed { return askForEcho(message) }
+            let mayHideLoss = isEmpty && asksForVote && message.index > Bootstrap.position.index
+            let needsConfirmation = loss != nil || mayHideLoss
+            if needsConfirmation, !isConfirmed { return askForEcho(message) }
             if let loss { throw loss }
 
             if asksForVote, isAcceptingLoss {

@@ -94,8 +94,10 @@ extension Replica {
     /// Adds the fence of the receiver's last recovery, which tells the receiver how far its log must reach. Appends to
     /// members that have acknowledged their fence omit it, so that those appends can share one encoding.
     func stampFence(_ message: inout Message) {
-        guard let fence = fences[message.to], message.type != .append || raft.match(of: message.to) < fence.index
-        else { return }
+        guard let fence = fences[message.to] else { return }
+
+        let canOmitFence = message.type == .append && raft.match(of: message.to) >= fence.index
+        if canOmitFence { return }
         message.fence = fence
     }
 
@@ -111,6 +113,7 @@ extension Replica {
 
     /// Appends `LogRecord.pair`, if this member leads two voters and has applied their configuration.
     func recordPair(_ pair: Bytes) -> Bool {
-        isReadyLeader && raft.isPair && (try? raft.propose([LogRecord.pair(pair).payload])) != nil
+        guard isReadyLeader, raft.isPair else { return false }
+        return (try? raft.propose([LogRecord.pair(pair).payload])) != nil
     }
 }

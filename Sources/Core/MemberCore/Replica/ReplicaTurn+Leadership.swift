@@ -37,10 +37,11 @@ extension ReplicaTurn {
         }
         guard successor != .none else { return }
 
-        let (limits, election) = (Self.handOverPauseElections, options.electionNanoseconds)
+        let limits = Self.handOverPauseElections
+        let election = options.electionNanoseconds
         let isRepeated: Bool = now < nextHandOver.time + limits.upperBound * election
-        let pause: UInt64 = min(
-            max(isRepeated ? 2 * nextHandOver.pauseElections : 0, limits.lowerBound), limits.upperBound)
+        let doubledPause: UInt64 = isRepeated ? 2 * nextHandOver.pauseElections : 0
+        let pause: UInt64 = min(max(doubledPause, limits.lowerBound), limits.upperBound)
         nextHandOver = (now + pause * election, pause)
 
         actions.notes.append(.handsOverToServer(to: successor))
@@ -58,7 +59,8 @@ extension ReplicaTurn {
     private func abdicateIfStalled(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         guard view.logBusySince != 0, now > view.logBusySince + options.electionNanoseconds else { return }
 
-        let (nanoseconds, durable) = (now - view.logBusySince, replica.raft.durableIndex)
+        let nanoseconds = now - view.logBusySince
+        let durable = replica.raft.durableIndex
         let successor = serverToLead { member, progress in
             progress.match > durable && ackTimes.nanoseconds(of: member) < nanoseconds / Self.successorSpeedup
         }

@@ -57,8 +57,8 @@ extension ReplicaTurn {
         let space = HistorySpace(
             numbers, quota: options.quota, diskCapacityBytes: isDiskFull ? 0 : view.diskCapacityBytes,
             isOutOfSpace: isDiskFull || isQuotaFull)
-        let givesWay = autoCompactor.isOff && space.isCrowding && stateMachine.store.hasAPIServer
-        let due = givesWay ? autoCompactor.giveWay(now: now, space) : autoCompactor.due(now: now, space)
+        let compactsForAPIServer = autoCompactor.isOff && space.isCrowding && stateMachine.store.hasAPIServer
+        let due = compactsForAPIServer ? autoCompactor.giveWay(now: now, space) : autoCompactor.due(now: now, space)
         guard let compaction = due else { return }
 
         if compaction.reason != .scheduled { actions.notes.append(.compactsEarly(compaction, space)) }

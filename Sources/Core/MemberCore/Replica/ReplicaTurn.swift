@@ -29,7 +29,7 @@ package struct ReplicaTurn {
     }
 
     /// The delay before a contradicted member exits, so that its last messages can be sent.
-    private static let partingNanoseconds: UInt64 = 300_000_000
+    private static let exitDelayNanoseconds: UInt64 = 300_000_000
     /// The longest time by which a resting member delays its tick.
     private static let restNanoseconds: UInt64 = 1_900_000_000
 
@@ -48,7 +48,7 @@ package struct ReplicaTurn {
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
     /// The reason and the time for this member's exit; nil unless it must exit.
-    private var parting: (reason: RaftError, end: UInt64)?
+    private var pendingExit: (reason: RaftError, end: UInt64)?
     private var nextRequestID: UInt64
     /// True while `Replica.started` or `Raft.isPairSettled` can change without a change of the membership.
     private var awaitsStarts = true
@@ -77,9 +77,8 @@ package struct ReplicaTurn {
     /// The latest time for the next turn. A leader without peers sends no heartbeats, so it rests while no entry, lease
     /// or compaction needs a tick.
     package var wakeTime: UInt64 {
-        guard published.servesReadsLocally, !hasPeers, replica.applied == replica.lastIndex, parting == nil else {
-            return nextTick
-        }
+        let isIdleAndAlone = published.servesReadsLocally && !hasPeers && replica.applied == replica.lastIndex
+        guard isIdleAndAlone, pendingExit == nil else { return nextTick }
 
         return max(nextTick, min(nextTick + Self.restNanoseconds, lessor.idleUntil, autoCompactor.idleUntil))
     }
@@ -120,7 +119,7 @@ package struct ReplicaTurn {
         if now >= nextTick { tick(now: now, view, into: &actions) }
 
         replica.collect(into: &actions)
-        if let reason = replica.contradiction { part(reason, now: now, into: &actions) }
+        if let reason = replica.contradiction { scheduleExit(reason, now: now, into: &actions) }
         followLeadership(now: now)
         publish(now: now, into: &actions)
     }
@@ -181,10 +180,12 @@ package struct ReplicaTurn {
 
     private mutating func publish(now: UInt64, into actions: inout ReplicaActions) {
         published.term = replica.term
-        (published.commitIndex, published.commitTerm) = (replica.committed.index, replica.committed.term)
+        published.commitIndex = replica.committed.index
+        published.commitTerm = replica.committed.term
         published.hasConfirmedLeader = replica.hasConfirmedLeader
         published.lastIndex = replica.lastIndex
-        (published.isRecovering, published.isEmpty) = (replica.isRecovering, replica.isEmpty)
+        published.isRecovering = replica.isRecovering
+        published.isEmpty = replica.isEmpty
         published.isAcceptingLoss = replica.isAcceptingLoss
         published.longerMember = replica.longerMember
 
@@ -200,7 +201,8 @@ package struct ReplicaTurn {
 
         // Local reads are unsafe beside a learner, which may apply and serve an entry before this leader does.
         published.servesReadsLocally = replica.isSoleVoterLeader && !replica.hasPeers && replica.isReadyLeader
-        published.awaitsApplied = published.isRevokingLeases || replica.isLeader && !replica.isReadyLeader
+        let isLeaderCatchingUp = replica.isLeader && !replica.isReadyLeader
+        published.awaitsApplied = published.isRevokingLeases || isLeaderCatchingUp
         actions.published = published
     }
 
@@ -208,14 +210,14 @@ package struct ReplicaTurn {
 
     /// Stops this member, because the leader's log and its own cannot both be right. The first call sets a deadline,
     /// which leaves time to tell the other members. A call after the deadline sets `actions.end`.
-    private mutating func part(_ reason: RaftError, now: UInt64, into actions: inout ReplicaActions) {
-        if let parting {
-            if now >= parting.end { actions.end = parting.reason }
+    private mutating func scheduleExit(_ reason: RaftError, now: UInt64, into actions: inout ReplicaActions) {
+        if let pendingExit {
+            if now >= pendingExit.end { actions.end = pendingExit.reason }
             return
         }
 
         // A member that has only lost its log will recover. It raises no alarm, so it needs no delay.
-        parting = (reason, now + (reason.isLossOfLog ? 0 : Self.partingNanoseconds))
+        pendingExit = (reason, now + (reason.isLossOfLog ? 0 : Self.exitDelayNanoseconds))
         published.refusesClients = true
         actions.notes.append(.contradicted(reason))
         if case .contradictsCommitted = reason { proposeCorruptAlarm(into: &actions) }

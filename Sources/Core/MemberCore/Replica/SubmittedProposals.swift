@@ -23,7 +23,7 @@ struct SubmittedProposals {
         let proposal: Proposal
         let term: Term
         /// The order of submission.
-        let place: UInt64
+        let sequence: UInt64
     }
 
     /// A message waits one more retry period for each multiple of this size. With the default heartbeat interval, that
@@ -31,7 +31,7 @@ struct SubmittedProposals {
     private static let bytesPerRetry = 64 << 10
 
     private var items: [UInt64: Item] = [:]
-    private var nextPlace: UInt64 = 0
+    private var nextSequence: UInt64 = 0
     /// In the order in which they were last sent.
     private var forwards: [Forward] = []
     private var forwardedBytes = 0
@@ -57,8 +57,8 @@ struct SubmittedProposals {
     /// Notes proposals that are in this leader's log.
     mutating func add(_ proposals: ArraySlice<Proposal>, term: Term) {
         for proposal in proposals {
-            items[proposal.id] = Item(proposal: proposal, term: term, place: nextPlace)
-            nextPlace += 1
+            items[proposal.id] = Item(proposal: proposal, term: term, sequence: nextSequence)
+            nextSequence += 1
         }
     }
 
@@ -82,11 +82,11 @@ struct SubmittedProposals {
 
     /// Removes the message that the leader has acknowledged. Messages arrive in order, so earlier messages without a
     /// receipt were lost, and are returned to be sent again.
-    mutating func acknowledge(_ number: UInt64, tick: UInt64) -> (answered: Forward, lost: [Forward])? {
+    mutating func acknowledge(_ number: UInt64, tick: UInt64) -> (acknowledged: Forward, lost: [Forward])? {
         guard let position = forwards.firstIndex(where: { $0.number == number }) else { return nil }
-        let answered = forwards.remove(at: position)
-        forwardedBytes -= answered.bytes
-        return (answered, position == 0 ? [] : resend(count: position, tick: tick))
+        let acknowledged = forwards.remove(at: position)
+        forwardedBytes -= acknowledged.bytes
+        return (acknowledged, position == 0 ? [] : resend(count: position, tick: tick))
     }
 
     /// Forgets proposals that are in no log.
@@ -112,11 +112,11 @@ struct SubmittedProposals {
     }
 
     private mutating func resend(count: Int, tick: UInt64) -> [Forward] {
-        var again = Array(forwards[..<count])
-        for position in again.indices { again[position].sentTick = tick }
+        var resent = Array(forwards[..<count])
+        for position in resent.indices { resent[position].sentTick = tick }
         forwards.removeFirst(count)
-        forwards += again
-        return again
+        forwards += resent
+        return resent
     }
 
     private mutating func dropForwards(_ isOver: (Forward) -> Bool) {
@@ -133,7 +133,7 @@ struct SubmittedProposals {
     /// Removes and returns the proposals of terms before `term`, in the order of submission. They can never be
     /// committed, because an entry of `term` was just committed.
     mutating func takeLost(before term: Term) -> [Proposal] {
-        let lost = items.values.filter { $0.term < term }.sorted { $0.place < $1.place }
+        let lost = items.values.filter { $0.term < term }.sorted { $0.sequence < $1.sequence }
         for item in lost { items[item.proposal.id] = nil }
         dropForwards { $0.term < term }
         return lost.map(\.proposal)

@@ -10,24 +10,26 @@ struct TakenProposals {
     enum Verdict { case new, taken, refused, ignored }
 
     /// The number of processes that are remembered for each member. Messages from before a restart may still arrive.
-    private static let livesMax = 16
+    private static let processesMax = 16
 
     /// One process of a member.
     private struct Sender {
-        let life: UInt64
+        let process: UInt64
         /// The sender awaits no receipt for messages below this number.
         var lowestNumber: UInt64 = 0
         /// Whether each message was accepted, by message number.
-        var answers: [UInt64: Bool] = [:]
+        var outcomes: [UInt64: Bool] = [:]
 
         mutating func judge(_ identity: ForwardIdentity) -> Verdict {
             if identity.lowestNumber > lowestNumber {
                 lowestNumber = identity.lowestNumber
-                answers = answers.filter { $0.key >= identity.lowestNumber }
+                outcomes = outcomes.filter { $0.key >= identity.lowestNumber }
             }
 
-            if let isTaken = answers[identity.number] { return isTaken ? .taken : .refused }
-            return identity.number >= lowestNumber && answers.count < TakenProposals.responsesMax ? .new : .ignored
+            if let isTaken = outcomes[identity.number] { return isTaken ? .taken : .refused }
+            let isAwaited = identity.number >= lowestNumber
+            let hasRoom = outcomes.count < TakenProposals.responsesMax
+            return isAwaited && hasRoom ? .new : .ignored
         }
     }
 
@@ -41,18 +43,18 @@ struct TakenProposals {
             senders = [:]
         }
 
-        var lives = senders.removeValue(forKey: member) ?? []
-        defer { senders[member] = lives }
-        if !lives.contains(where: { $0.life == identity.life }) {
-            if lives.count >= Self.livesMax { lives.removeFirst() }
-            lives.append(Sender(life: identity.life))
+        var processes = senders.removeValue(forKey: member) ?? []
+        defer { senders[member] = processes }
+        if !processes.contains(where: { $0.process == identity.process }) {
+            if processes.count >= Self.processesMax { processes.removeFirst() }
+            processes.append(Sender(process: identity.process))
         }
-        return lives[lives.firstIndex { $0.life == identity.life }!].judge(identity)
+        return processes[processes.firstIndex { $0.process == identity.process }!].judge(identity)
     }
 
     mutating func note(_ identity: ForwardIdentity, from member: MemberID, isTaken: Bool) {
-        guard let place = senders[member]?.firstIndex(where: { $0.life == identity.life }) else { return }
-        let earlier = senders[member]?[place].answers.updateValue(isTaken, forKey: identity.number)
+        guard let position = senders[member]?.firstIndex(where: { $0.process == identity.process }) else { return }
+        let earlier = senders[member]?[position].outcomes.updateValue(isTaken, forKey: identity.number)
         invariant(earlier == nil, "forwarded proposals are taken twice")
     }
 }
@@ -62,7 +64,7 @@ struct ForwardIdentity {
     private static let encodedBytes = 24
 
     /// Identifies the sender's process, and changes with each restart.
-    let life: UInt64
+    let process: UInt64
     /// Counts the messages of a process.
     let number: UInt64
     /// The lowest number for which the sender still awaits a receipt.
@@ -70,14 +72,14 @@ struct ForwardIdentity {
 
     var encoded: Bytes {
         Bytes(count: Self.encodedBytes) { buffer in
-            for (place, value) in [life, number, lowestNumber].enumerated() {
-                buffer.storeBytes(of: value.bigEndian, toByteOffset: 8 * place, as: UInt64.self)
+            for (position, value) in [process, number, lowestNumber].enumerated() {
+                buffer.storeBytes(of: value.bigEndian, toByteOffset: 8 * position, as: UInt64.self)
             }
         }
     }
 
-    init(life: UInt64, number: UInt64, lowestNumber: UInt64) {
-        self.life = life
+    init(process: UInt64, number: UInt64, lowestNumber: UInt64) {
+        self.process = process
         self.number = number
         self.lowestNumber = lowestNumber
     }
@@ -88,6 +90,8 @@ struct ForwardIdentity {
         let values = bytes.withUnsafeBytes { buffer in
             (0..<3).map { UInt64(bigEndian: buffer.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
         }
-        (life, number, lowestNumber) = (values[0], values[1], values[2])
+        process = values[0]
+        number = values[1]
+        lowestNumber = values[2]
     }
 }

@@ -32,8 +32,8 @@ package struct LeaderCall {
         case refused
 
         /// Classifies an error that the asked member returned.
-        package init(_ answered: RequestError) {
-            self = answered == .notLeader || answered == .noLeader ? .notLeader : .refused
+        package init(_ error: RequestError) {
+            self = error == .notLeader || error == .noLeader ? .notLeader : .refused
         }
     }
 

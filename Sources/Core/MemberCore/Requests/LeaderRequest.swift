@@ -30,8 +30,8 @@ package enum LeaderRequest: Sendable {
     /// Encodes the integers of a `leaseRenew` request or response.
     package static func pack(_ values: some Collection<Int64>) -> Bytes {
         Bytes(count: values.count * 8) { buffer in
-            for (place, value) in values.enumerated() {
-                buffer.storeBytes(of: value.littleEndian, toByteOffset: place * 8, as: Int64.self)
+            for (position, value) in values.enumerated() {
+                buffer.storeBytes(of: value.littleEndian, toByteOffset: position * 8, as: Int64.self)
             }
         }
     }

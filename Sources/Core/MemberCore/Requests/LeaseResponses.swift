@@ -55,20 +55,20 @@ package struct LeaseResponses {
     private func renew(_ body: Bytes, now: UInt64) throws(RequestError) -> Bytes {
         guard let ids = LeaderRequest.unpack(body) else { throw .malformed }
 
-        var answers: [Int64] = []
-        answers.reserveCapacity(ids.count)
+        var ttls: [Int64] = []
+        ttls.reserveCapacity(ids.count)
         for id in ids {
             do throws(LeaseError) {
                 switch try lessor.renew(id: LeaseID(id), now: now) {
-                case .renewed(let seconds): answers.append(seconds)
-                case .pending: answers.append(LeaderRequest.pendingRenewal)
+                case .renewed(let seconds): ttls.append(seconds)
+                case .pending: ttls.append(LeaderRequest.pendingRenewal)
                 }
             } catch {
                 guard error == .notFound else { throw .notLeader }
-                answers.append(0)
+                ttls.append(0)
             }
         }
-        return LeaderRequest.pack(answers)
+        return LeaderRequest.pack(ttls)
     }
 
     private func timeToLive(_ body: Bytes, header: ResponseHeader, now: UInt64) throws(RequestError) -> Bytes {

@@ -54,7 +54,8 @@ package struct MembershipProposal {
         if request == .memberJoin {
             guard let member = try? MemberCodec.decode(body) else { throw .malformed }
             self.init(request, MemberRequest(id: member.id.rawValue, peerURLs: member.peerURLs), addresses: addresses)
-            (key, role) = (member.key, member.role)
+            key = member.key
+            role = member.role
             return
         }
 
@@ -107,7 +108,8 @@ package struct MembershipProposal {
             return .add(member, learnersMax: situation.learnersMax)
         case .memberJoin:
             var member = ClusterMember(id: id, name: "", peerURLs: try normalized(message.peerURLs), isLearner: true)
-            (member.key, member.role) = (key, role)
+            member.key = key
+            member.role = role
             try MembershipChecks.add(member, situation)
             return .add(member, learnersMax: situation.learnersMax)
         case .memberRemove:

@@ -157,7 +157,8 @@ package struct PendingRequests<Waiter> {
 
         var count = 0
         // The deadlines ascend, so a binary search skips the requests that earlier calls have examined.
-        var (low, high) = (timeouts.startIndex, timeouts.endIndex)
+        var low = timeouts.startIndex
+        var high = timeouts.endIndex
         while low < high {
             let middle = (low + high) / 2
             if timeouts[middle].deadline <= slowReadsCountedTo { low = middle + 1 } else { high = middle }

@@ -22,7 +22,8 @@ package enum FormerPeers {
         var seen: Set<String> = []
         let all: [String] = (new + urls(in: logDirectory, fileSystem)).filter { seen.insert($0).inserted }
 
-        let (path, part) = ("\(logDirectory)/\(fileName)", "\(logDirectory)/\(fileName).part")
+        let path = "\(logDirectory)/\(fileName)"
+        let part = "\(logDirectory)/\(fileName).part"
         if try fileSystem.exists(part) { try fileSystem.remove(part) }
         try fileSystem.create(part, Bytes(Array(all.prefix(countMax).map { $0 + "\n" }.joined().utf8)))
         try fileSystem.rename(part, to: path)

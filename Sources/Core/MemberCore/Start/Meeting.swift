@@ -78,7 +78,9 @@ package enum Meeting: Sendable, Equatable {
         if own.cluster.sharesHistory(with: other.cluster), !haveParted(own, other) { return .together }
 
         guard own.cluster.hasLeader, other.cluster.hasLeader else { return .apart }
-        return .split(other.descends(from: own) ? .descendant : own.descends(from: other) ? .ancestor : .sibling)
+        if other.descends(from: own) { return .split(.descendant) }
+        if own.descends(from: other) { return .split(.ancestor) }
+        return .split(.sibling)
     }
 
     /// Returns why `own` must give way to the process at `url`, if its cluster records a member at that URL.
@@ -112,10 +114,10 @@ package enum Meeting: Sendable, Equatable {
         }
 
         // A restored cluster without a leader may only be a test restore that uses the production flags.
-        let hasLived: Bool = other.cluster.hasLeader || other.history == own.history
+        let isRealCluster: Bool = other.cluster.hasLeader || other.history == own.history
         // Two copies of one cluster can remove the same members, so a table with removals proves no descent.
         let isProvenDescent: Bool = other.descends(from: own) && (own.removed.isEmpty || other.history != own.history)
-        if own.isAlone, isListed, hasLived, isProvenDescent { return .outgrown }
+        if own.isAlone, isListed, isRealCluster, isProvenDescent { return .outgrown }
 
         // The remaining cases concern a member that may have bootstrapped a cluster by mistake (`Origin`).
         var claimant: Membership = other.cluster
@@ -147,7 +149,8 @@ package enum Meeting: Sendable, Equatable {
         // Two majorities of the same voters have a member in common.
         if own.voters == other.voters, own.voters.count > 1 { return false }
 
-        return own.cluster.memberID == other.cluster.memberID
-            || own.leader != other.leader && own.leader != .none && other.leader != .none
+        let isSameMember: Bool = own.cluster.memberID == other.cluster.memberID
+        let haveDifferentLeaders: Bool = own.leader != other.leader && own.leader != .none && other.leader != .none
+        return isSameMember || haveDifferentLeaders
     }
 }

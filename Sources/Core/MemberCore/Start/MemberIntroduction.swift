@@ -38,9 +38,11 @@ package struct MemberIntroduction: Sendable, Equatable {
             return ancestors.contains(other.history)
         }
 
-        let (known, theirs) = (everMembers, other.everMembers)
-        return known.isSuperset(of: theirs) && Set(removed).isSuperset(of: other.removed)
-            && (known.count > theirs.count || removed.count > other.removed.count)
+        let known = everMembers
+        let theirs = other.everMembers
+        let hasAllTheirChanges = known.isSuperset(of: theirs) && Set(removed).isSuperset(of: other.removed)
+        let hasFurtherChanges = known.count > theirs.count || removed.count > other.removed.count
+        return hasAllTheirChanges && hasFurtherChanges
     }
 
     /// Returns whether both have a history in common, as their own or as an ancestor.

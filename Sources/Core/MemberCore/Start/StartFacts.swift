@@ -39,8 +39,8 @@ package struct Membership: Sendable, Equatable {
     /// Returns whether all other members have responded, and none of them has data that this member could copy.
     ///
     /// - Parameter successor: the ID of a cluster whose data does not count, because it is meant to replace this one.
-    package func isWithoutData(_ answers: [Membership], successor: UInt64?) -> Bool {
-        answers.count == others.count && answers.allSatisfy { !$0.hasData || $0.clusterID == successor }
+    package func isWithoutData(_ responses: [Membership], successor: UInt64?) -> Bool {
+        responses.count == others.count && responses.allSatisfy { !$0.hasData || $0.clusterID == successor }
     }
 
     func isOtherBootstrap(_ other: UInt64) -> Bool { other != bootstrap && other != 0 && bootstrap != 0 }
@@ -226,9 +226,11 @@ package struct StartFacts: Sendable, Equatable {
     /// Set if this member may have bootstrapped its cluster by mistake: it is still alone, or has never had a leader.
     /// Such a member gives way to a cluster that claims its address.
     package var origin: Origin? {
-        guard let disk, let stored = disk.stored, !disk.bootstrappedAt.isEmpty, !disk.hasRemovedMembers,
-            stored.others.isEmpty || disk.log == .untouched
-        else { return nil }
+        guard let disk, let stored = disk.stored else { return nil }
+        guard !disk.bootstrappedAt.isEmpty, !disk.hasRemovedMembers else { return nil }
+
+        let isAloneOrUnused: Bool = stored.others.isEmpty || disk.log == .untouched
+        guard isAloneOrUnused else { return nil }
         return Origin(peerURLs: disk.bootstrappedAt)
     }
 }

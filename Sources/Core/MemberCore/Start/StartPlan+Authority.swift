@@ -50,6 +50,7 @@ extension StartPlan {
         if facts.content == .etcd { return .authorityOnEtcd }
         if facts.administratorDirectory == .foreign { return .foreignCertificates }
 
-        return !joins && facts.content == .nothing && facts.administratorDirectory == .own ? .lostMember : nil
+        let hasOnlyCertificates: Bool = facts.content == .nothing && facts.administratorDirectory == .own
+        return !joins && hasOnlyCertificates ? .lostMember : nil
     }
 }

@@ -208,14 +208,14 @@ package struct StartPlan {
         // that of a restore, has lost its store.
         if disk.log == .untouched, disk.logOwner != proposed.owner || flags.joins { return refuse(.logWithoutStore) }
 
-        let answers: [Membership] = peers.named.clusters + (peers.callers?.clusters ?? [])
-        if let cluster = answers.first(where: \.hasServed) { return rejoining(cluster) }
-        return flags.joins ? joining(proposed, answers) : bootstrap(proposed)
+        let responses: [Membership] = peers.named.clusters + (peers.callers?.clusters ?? [])
+        if let cluster = responses.first(where: \.hasServed) { return rejoining(cluster) }
+        return flags.joins ? joining(proposed, responses) : bootstrap(proposed)
     }
 
     /// The flags join a cluster, and no peer knows that this member has served.
-    private func joining(_ proposed: Membership, _ answers: [Membership]) -> StartStep {
-        if let cluster = answers.first(where: { $0.own != nil }) { return entering(.join(cluster, recovers: false)) }
+    private func joining(_ proposed: Membership, _ responses: [Membership]) -> StartStep {
+        if let cluster = responses.first(where: { $0.own != nil }) { return entering(.join(cluster, recovers: false)) }
 
         // The flags may name only members that have left.
         if flags.expectsCallers, peers.callers == nil { return .ask(.callers) }

@@ -50,7 +50,7 @@ struct SpaceReleasing {
 
     private var phase = Phase.idle
     private var restsUntil: UInt64 = 0
-    private var nextOwn: UInt64 = 0
+    private var nextAutomaticPass: UInt64 = 0
     private var nextCheck: UInt64 = 0
     private var hasExcessSince: UInt64?
     /// A call waits for the space, or the disk is full.
@@ -88,7 +88,7 @@ struct SpaceReleasing {
         let hasExcess = free >= Self.excessBytesMin && free > sizes.inUseBytes
         hasExcessSince = hasExcess ? hasExcessSince ?? now : nil
 
-        guard isIdle, now >= nextOwn else { return }
+        guard isIdle, now >= nextAutomaticPass else { return }
         if isFull {
             if free >= Self.ownBytesMin { startPass(isUrgent: true, now: now) }
         } else if let hasExcessSince, now - hasExcessSince >= Self.excessPatience {
@@ -99,7 +99,7 @@ struct SpaceReleasing {
     private mutating func startPass(isUrgent: Bool, now: UInt64) {
         self.isUrgent = isUrgent
         phase = .waiting(until: isUrgent ? now + Self.patience : now)
-        nextOwn = now + Self.ownPeriod
+        nextAutomaticPass = now + Self.ownPeriod
     }
 
     /// The step to do now.
@@ -131,7 +131,7 @@ struct SpaceReleasing {
             return
         }
 
-        if !isUrgent, pass.releasedBytes < Self.ownBytesMin { nextOwn = end + Self.excessPeriod }
+        if !isUrgent, pass.releasedBytes < Self.ownBytesMin { nextAutomaticPass = end + Self.excessPeriod }
         phase = .idle
         restsUntil = 0
     }

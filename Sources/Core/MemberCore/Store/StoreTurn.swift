@@ -85,7 +85,7 @@ package struct StoreTurn {
     private var releasing = SpaceReleasing()
     /// Commits follow each other without rests until this entry's effects are persisted: a caller waits for them.
     private var urgentThrough: LogIndex?
-    private var hasToldOfHoles = false
+    private var hasReportedUnsupportedRelease = false
     /// The disk has no room: writes that grow the store are refused.
     package private(set) var isFull = false
     /// The value of `StoreNumbers.liveBytes` at which the disk will count as full: what is persisted, and the room
@@ -129,7 +129,7 @@ package struct StoreTurn {
         capacityBytes = capacity(numbers, view)
         writer.hasRoomForCatalog = !isFull && view.freeBytes >= 8 * room.reserveBytes
 
-        guard waits(numbers) else {
+        guard hasPendingWork(numbers) else {
             pacing.nothingWaits()
             return nil
         }
@@ -155,7 +155,8 @@ package struct StoreTurn {
         if numbers.wantsCommit || (numbers.isSwept && hasRemovals(numbers)) { return 0 }
 
         let entries = numbers.appliedIndex.rawValue - numbers.persistedIndex.rawValue
-        return isShort || hasRemovals(numbers) || entries >= Self.lazyEntriesMax ? commitDelay : lazyDelay
+        let mustCommitSoon = isShort || hasRemovals(numbers) || entries >= Self.lazyEntriesMax
+        return mustCommitSoon ? commitDelay : lazyDelay
     }
 
     /// Small commits go on while the disk is full. They let the log be cut, and removals make room. Below the reserve
@@ -166,8 +167,8 @@ package struct StoreTurn {
 
         let usesLastReserve = view.freeBytes < UInt64(2 * room.fullCommitBytes + room.removalReserveBytes)
         // A compaction that is not swept yet counts too, because its removals begin only once it is persisted.
-        let removes = numbers.sweptRevision < numbers.compactRevision || hasRemovals(numbers)
-        guard !usesLastReserve || isUrgent || removes else {
+        let freesSpace = numbers.sweptRevision < numbers.compactRevision || hasRemovals(numbers)
+        guard !usesLastReserve || isUrgent || freesSpace else {
             pacing.postponed(now: now)
             return nil
         }
@@ -186,10 +187,10 @@ package struct StoreTurn {
 
         let numbers = store.numbers()
         pacing.committed(from: start, to: end, bytes: waitingBytes(numbers))
-        if !waits(numbers) { pacing.nothingWaits() }
+        if !hasPendingWork(numbers) { pacing.nothingWaits() }
     }
 
-    private func waits(_ numbers: StoreNumbers) -> Bool {
+    private func hasPendingWork(_ numbers: StoreNumbers) -> Bool {
         numbers.persistedIndex != numbers.appliedIndex || hasRemovals(numbers) || writer.hasCatalogWork
     }
 
@@ -302,8 +303,8 @@ package struct StoreTurn {
             return .failed(failure.words)
         }
 
-        if !hasToldOfHoles { notes.append(.cannotReturnSpace(failure.words)) }
-        hasToldOfHoles = true
+        if !hasReportedUnsupportedRelease { notes.append(.cannotReturnSpace(failure.words)) }
+        hasReportedUnsupportedRelease = true
         return .done
     }
 }
