@@ -20,12 +20,13 @@ package struct AlarmProposal: Equatable, Sendable {
     }
 }
 
-/// Raises and clears this member's alarms about space: NOSPACE for its quota, and `AlarmKind.diskFull` for its disk. Without
-/// space, compactions are persisted at once, because only a persisted compaction frees space.
+/// Raises and clears this member's alarms about space: NOSPACE for its quota, and `AlarmKind.diskFull` for its disk.
+/// Without space, compactions are persisted at once, because only a persisted compaction frees space.
 ///
-/// The alarm for a quota stops the writes of all members. A follower that catches up passes through sizes that the cluster
-/// has left behind, and applies compactions faster than it removes their history. So its history counts only once the
-/// removal has ended and the store has then stayed too large for a while. The leader guards the quota meanwhile.
+/// The alarm for a quota stops the writes of all members. A follower that catches up passes through sizes that the
+/// cluster has left behind, and applies compactions faster than it removes their history. So its history counts only
+/// once the removal has ended and the store has then stayed too large for a while. The leader guards the quota
+/// meanwhile.
 ///
 /// A store-only member raises neither alarm. The quota alarm would stop the servers' writes, and the disk alarm would
 /// make them compact their history.

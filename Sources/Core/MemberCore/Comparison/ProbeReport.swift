@@ -7,8 +7,8 @@ package enum ProbeReport: Sendable, Equatable {
     /// The member takes no part, because it fetches another member's store.
     case repairing(receivedBytes: Int)
 
-    /// The length tells the cases apart: a repair is one number of 8 bytes, little-endian, and no list of hashes has that
-    /// length. Returns nil for other bytes, which a later version may send.
+    /// The length tells the cases apart: a repair is one number of 8 bytes, little-endian, and no list of hashes has
+    /// that length. Returns nil for other bytes, which a later version may send.
     package init?(decoding bytes: Bytes) {
         if let numbers = LeaderRequest.unpack(bytes), numbers.count == 1 {
             self = .repairing(receivedBytes: Int(clamping: numbers[0]))

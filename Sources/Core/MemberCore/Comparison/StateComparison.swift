@@ -2,9 +2,9 @@ package import MartletPrimitives
 package import MartletStateMachine
 import Synchronization
 
-/// The always-on comparison of states. Members exchange hashes of their states at shared indexes (`StateHashes`) with every
-/// probe, and each member compares. The leader raises the alarm CORRUPT for a member that differs; a member that differs
-/// also says so in its log. `StateSuspect` has the rules for blame.
+/// The always-on comparison of states. Members exchange hashes of their states at shared indexes (`StateHashes`) with
+/// every probe, and each member compares. The leader raises the alarm CORRUPT for a member that differs; a member that
+/// differs also says so in its log. `StateSuspect` has the rules for blame.
 ///
 /// Owner: one thread at a time; the server guards it with a lock.
 package struct StateComparison {
@@ -86,8 +86,8 @@ package struct StateComparison {
         return findings
     }
 
-    /// Members that differ as of now. A difference without a majority is judged once all voters have been heard, or after
-    /// `patienceNanoseconds`.
+    /// Members that differ as of now. A difference without a majority is judged once all voters have been heard, or
+    /// after `patienceNanoseconds`.
     private mutating func judge(voters: [MemberID], now: UInt64) -> [StateSuspect] {
         let marks = hashes.marks
         let copies = hashes.copies

@@ -1,8 +1,8 @@
 package import MartletPrimitives
 package import MartletStateMachine
 
-/// The form in which members exchange hashes of their states with every probe: for each mark the index (8 bytes) and the
-/// hash (4 bytes), little-endian.
+/// The form in which members exchange hashes of their states with every probe: for each mark the index (8 bytes) and
+/// the hash (4 bytes), little-endian.
 extension StateHashMark {
     private static let encodedBytes = 12
 

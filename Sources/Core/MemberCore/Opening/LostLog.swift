@@ -4,8 +4,8 @@ import MartletPrimitives
 /// The files of a member that has lost its log.
 ///
 /// The empty file `recovering` says that the member may have forgotten votes and acknowledgements. It is durable before
-/// the log is touched, and is removed when Raft has recovered (Raft+Recovery.swift). A crash at any step therefore leaves
-/// a member that does not vote. The old log's files get the suffix `.damaged`.
+/// the log is touched, and is removed when Raft has recovered (Raft+Recovery.swift). A crash at any step therefore
+/// leaves a member that does not vote. The old log's files get the suffix `.damaged`.
 package struct LostLog {
     /// After a recovery, the old log is kept if the disk has this much free space.
     package static let roomBytesMin: UInt64 = 512 << 20
@@ -29,7 +29,8 @@ package struct LostLog {
 
     /// Makes the member recover from its next opening on.
     ///
-    /// - Parameter wasEmpty: true if the disk had nothing of the member's past. That is remembered until the recovery ends.
+    /// - Parameter wasEmpty: true if the disk had nothing of the member's past. That is remembered until the recovery
+    ///   ends.
     package func beginRecovery(wasEmpty: Bool = false) throws(IOError) {
         if wasEmpty {
             try markers.set(.emptied)
@@ -42,8 +43,8 @@ package struct LostLog {
         try markers.clear(.lossAccepted)
     }
 
-    /// Begins the recovery, and moves the log out of the way. It replaces the log of an earlier recovery only if that one
-    /// was completed, because until then no other copy may exist.
+    /// Begins the recovery, and moves the log out of the way. It replaces the log of an earlier recovery only if that
+    /// one was completed, because until then no other copy may exist.
     package func moveAside(wasEmpty: Bool = false) throws(IOError) {
         if try !isRecovering(), try fileSystem.exists(directory) { try removeOldLog() }
         try beginRecovery(wasEmpty: wasEmpty)

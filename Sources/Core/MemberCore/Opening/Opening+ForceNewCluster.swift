@@ -53,8 +53,8 @@ extension Opening {
         return others
     }
 
-    /// Adds and removes a learner that never exists. Without this trace, a forced member that was alone would pass for an
-    /// old image of the cluster that has grown from it, and give way to that (`MemberIntroduction.descends`).
+    /// Adds and removes a learner that never exists. Without this trace, a forced member that was alone would pass for
+    /// an old image of the cluster that has grown from it, and give way to that (`MemberIntroduction.descends`).
     private static func trace(ofForceIn term: Term, by own: MemberID) -> [MemberTable.Change] {
         var random = PRNG(seed: own.rawValue ^ term.rawValue)
         let learner = ClusterMember(id: MemberID(random.next() | 1), name: "", peerURLs: [], isLearner: true)

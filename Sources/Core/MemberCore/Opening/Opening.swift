@@ -98,8 +98,8 @@ final class Opening {
         file.lastIndex >= applied.index && file.term(at: applied.index) ?? applied.term == applied.term
     }
 
-    /// Returns the open log. If the store is an installed image whose last entry is not in the log, the log first begins
-    /// anew after that entry (see `SnapshotInstall`).
+    /// Returns the open log. If the store is an installed image whose last entry is not in the log, the log first
+    /// begins anew after that entry (see `SnapshotInstall`).
     func continuedLog() throws(StartError) -> Log {
         guard var log else { invariantFailed("the plan has a step for a log that is not open") }
         if reachesStore(log.file) { return log }

@@ -1,8 +1,8 @@
 /// How long the machine has been running since a repair, over any number of boots.
 ///
-/// Format: the upper 32 bits of `number` are the seconds that had passed at one reading of the machine's uptime, and the
-/// lower ones are that reading. 0 stands for no repair. Release 0.4.0 stored the uptime at the repair, and 0.3.0 the seconds
-/// since 1970, which read as an uptime of an earlier boot.
+/// Format: the upper 32 bits of `number` are the seconds that had passed at one reading of the machine's uptime, and
+/// the lower ones are that reading. 0 stands for no repair. Release 0.4.0 stored the uptime at the repair, and 0.3.0
+/// the seconds since 1970, which read as an uptime of an earlier boot.
 package struct RepairAge: Equatable, Sendable {
     /// The time between two stored readings. A reboot loses the time since the last one, but each costs a disk write.
     private static let readingIntervalSeconds: Int64 = 3600

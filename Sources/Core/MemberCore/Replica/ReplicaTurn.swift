@@ -85,7 +85,8 @@ package struct ReplicaTurn {
 
     // MARK: The turn
 
-    /// Lets the only voter campaign at once; others wait for their election timeout. Called once, before the first turn.
+    /// Lets the only voter campaign at once; others wait for their election timeout. Called once, before the first
+    /// turn.
     package func start() { replica.start() }
 
     /// Processes the whole inbox. Called again after `wakeTime` at the latest, without events if there are none.

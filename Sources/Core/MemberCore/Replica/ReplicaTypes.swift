@@ -38,8 +38,9 @@ package enum ReplicaEvent: Sendable {
     /// A request for the log. The replica holds it until a leader is known, and submits it again if a leader change
     /// loses it. A refusal appears in `ReplicaActions.dropped`.
     case propose(Proposal)
-    /// A change of the membership, see `StateMachine.MemberChange`. Waits while another change is not applied yet; comes
-    /// back in `ReplicaActions.dropped` when this member does not lead, or ceases to before the change is committed.
+    /// A change of the membership, see `StateMachine.MemberChange`. Waits while another change is not applied yet;
+    /// comes back in `ReplicaActions.dropped` when this member does not lead, or ceases to before the change is
+    /// committed.
     case proposeChange(id: UInt64, change: ConfigurationChange, kind: EntryKind, payload: Bytes)
     /// The state machine has applied the membership change at `index`; `change` is nil if it was refused. These events
     /// come in log order, each before the `.applied` that covers its entry.

@@ -7,8 +7,8 @@
 // Invariants, which `MeetingPairsTests` checks for all pairs of generated histories:
 // - No silent split. If two members descend from one cluster and serve as different clusters, one gives way, or both
 //   report the split.
-// - No needless stop. A working majority of several members gives way only to a force, or to a restore whose command has
-//   said so. A lone member gives way only to a cluster that descends from it, or at whose address it began empty.
+// - No needless stop. A working majority of several members gives way only to a force, or to a restore whose command
+//   has said so. A lone member gives way only to a cluster that descends from it, or at whose address it began empty.
 //
 // A member gives way only to what it has found by dialling, at a member whose certificate it trusts.
 

@@ -1,7 +1,7 @@
 import MartletStateMachine
 
-/// The first steps in a cluster with join tokens. They precede all others, because no peer can be asked without a key and
-/// certificates.
+/// The first steps in a cluster with join tokens. They precede all others, because no peer can be asked without a key
+/// and certificates.
 extension StartPlan {
     package static func next(_ facts: AuthorityFacts) -> AuthorityStep {
         func refuse(_ cause: StartRefusal.Cause) -> AuthorityStep {

@@ -1,12 +1,12 @@
-// The backend thread's decisions: when the store commits and how much, what happens on a full disk, and when disk space goes
-// back to the file system.
+// The backend thread's decisions: when the store commits and how much, what happens on a full disk, and when disk space
+// goes back to the file system.
 //
-// Callers: `BackendThread` in production and `MemberDriver` in the simulator. Each sleeps for `patienceMilliseconds`, then
-// asks `nextCommit` and `nextSlice`. It does what they return with the `BackendWriter`, measures the time, and reports the
-// result.
+// Callers: `BackendThread` in production and `MemberDriver` in the simulator. Each sleeps for `patienceMilliseconds`,
+// then asks `nextCommit` and `nextSlice`. It does what they return with the `BackendWriter`, measures the time, and
+// reports the result.
 //
-// Invariant: while the disk is full, only removals, and effects of entries that were acknowledged before, use the reserve.
-// Removals are what makes room again.
+// Invariant: while the disk is full, only removals, and effects of entries that were acknowledged before, use the
+// reserve. Removals are what makes room again.
 
 package import MartletMVCC
 import MartletPrimitives
@@ -68,8 +68,8 @@ package enum StoreNote: Equatable, Sendable {
 
 /// See the head of this file. Owner: the backend thread.
 package struct StoreTurn {
-    /// The longest wait of a few writes for their commit. The log makes them durable, and each commit writes about 20 KB
-    /// of pages beside its records, which wears a flash disk. An API server compacts every five minutes, and that
+    /// The longest wait of a few writes for their commit. The log makes them durable, and each commit writes about 20
+    /// KB of pages beside its records, which wears a flash disk. An API server compacts every five minutes, and that
     /// commit then is the only one of an idle store.
     package static let lazyDelay: UInt64 = 360_000_000_000
     /// From this many waiting entries on, a commit costs little beside their syncs. Entries that change nothing have no
