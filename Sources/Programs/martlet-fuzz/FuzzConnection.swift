@@ -3,10 +3,11 @@ import NIOEmbedded
 
 @testable import MartletTransport
 
-/// Feeds `bytes` to one server connection in pieces, and then closes the connection if it is still open. The server
-/// detects HTTP/2 with gRPC, or HTTP/1.1, from the first bytes.
+/// Feeds `bytes` to one server connection in chunks, whose size the first byte selects. Then closes the connection if
+/// it is still open. The server detects HTTP/2 with gRPC, or HTTP/1.1, from the first bytes that it receives.
 func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
     guard let pieceBytes = bytes.first.map({ Int($0) + 1 }) else { return }
+
     let channel = EmbeddedChannel()
     let responder = NIOLoopBound(EchoResponder(), eventLoop: channel.eventLoop)
     let loop = ServerLoop(
@@ -14,11 +15,13 @@ func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
         responders: { _, _ in responder.value })
     let listener = GRPCServer.Listener(
         address: .tcp(host: "", port: 0), name: "fuzz", security: nil, isGRPCEnabled: true)
+
     guard let address = try? SocketAddress(ipAddress: "127.0.0.1", port: 1),
         (try? channel.connect(to: address).wait()) != nil,
         (try? channel.pipeline.syncOperations.addHandler(HTTPConnectionHandler(loop: loop, listener: listener)))
             != nil
     else { fatalError("an embedded channel refused its handler") }
+
     var rest = bytes.dropFirst()
     while !rest.isEmpty, channel.isActive {
         _ = try? channel.writeInbound(ByteBuffer(bytes: rest.prefix(pieceBytes)))
@@ -26,6 +29,7 @@ func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
         channel.embeddedEventLoop.run()
         while (try? channel.readOutbound(as: ByteBuffer.self)) != nil {}
     }
+
     _ = try? channel.finish(acceptAlreadyClosed: true)
     precondition(loop.handlers.isEmpty, "a closed connection is still known")
     precondition(loop.counters.streamsOpened == loop.counters.streamsClosed, "a stream outlives its connection")

@@ -2,7 +2,8 @@ import MartletCodecFuzzing
 import MartletFileFuzzing
 import MartletWire
 
-// A coverage-guided fuzzer of what reads a client's bytes or files; built by `make fuzz` only, which links libFuzzer.
+// martlet-fuzz: a coverage-guided fuzzer for the code that reads a client's bytes or files. Only `make fuzz` builds it,
+// because it must be linked with libFuzzer.
 
 /// libFuzzer's entry for programs that have a main function of their own. Source: LLVM, `FuzzerInterface.h`.
 @_silgen_name("LLVMFuzzerRunDriver")

@@ -1,9 +1,9 @@
 import MartletBackupSimulator
 import Synchronization
 
-/// Runs the simulation of backups for each seed, and adds up its counters. Any thread.
+/// Runs the simulation of backups for each seed, and adds up its counters. Any thread may use it.
 final class BackupSeeds: Sendable {
-    /// True if no cluster is simulated besides.
+    /// True if only the backups are simulated, without the cluster simulation.
     let isAlone: Bool
     private let bug: BackupBug?
     private let counters = Mutex<[String: Int]>([:])
@@ -21,7 +21,8 @@ final class BackupSeeds: Sendable {
         return report.violation != nil
     }
 
-    /// The events are printed only if no cluster's were.
+    /// Runs one seed, prints the result, and returns whether the seed has failed. The events are printed only if the
+    /// cluster simulation has not printed its own.
     func runOne(_ seed: UInt64, isTraced: Bool) -> Bool {
         let hasFailed = run(seed, isTraced: isTraced && isAlone)
         print("seed \(seed) \(hasFailed ? "FAILED" : "passed") in the backups")

@@ -51,6 +51,8 @@ final class SeedPool: Sendable {
                 }, context)
             if code == 0 { threads.append(thread) }
         }
+
+        // The calling thread is one of the jobs.
         work()
         for thread in threads { pthread_join(thread, nil) }
         tell(isLast: true)
@@ -61,6 +63,7 @@ final class SeedPool: Sendable {
             let report = backups.isAlone ? nil : SimulationThread.run(options(seed))
             if let text = report?.failureText { print(text) }
             let hasBackupFailed = backups.run(seed)
+
             state.withLock { state in
                 state.done += 1
                 state.steps += report?.steps ?? 0
@@ -75,6 +78,7 @@ final class SeedPool: Sendable {
         state.withLock { state in
             if state.isExhausted { return nil }
             if let deadline, ContinuousClock.now >= deadline { return nil }
+
             let seed = state.next
             if seed == range.upperBound { state.isExhausted = true } else { state.next += 1 }
             return seed
@@ -87,12 +91,14 @@ final class SeedPool: Sendable {
         let line = state.withLock { state -> String? in
             guard isLast || now - state.lastLine >= .seconds(1) else { return nil }
             state.lastLine = now
+
             let elapsed = now - started
             let seconds = Double(elapsed.components.seconds) + Double(elapsed.components.attoseconds) / 1e18
             let rate = Double(Int(Double(state.done) / max(seconds, 0.001) * 10)) / 10
             let steps = Int(Double(state.steps) / max(seconds, 0.001))
             return "\(state.done) seeds, \(rate) seeds/s, \(steps) events/s, \(state.failures) failed"
         }
+
         if let line {
             print(line)
             fflush(nil)

@@ -56,6 +56,7 @@ struct MartletSimulate: ParsableCommand {
             for bug in BackupBug.allCases { print("\(bug.rawValue)  \(bug.summary)") }
             return
         }
+
         let backups = BackupSeeds(isAlone: backups, bug: bug)
         let hasFailed: Bool
         if let seeds, let range = Self.range(seeds) {
@@ -63,16 +64,20 @@ struct MartletSimulate: ParsableCommand {
         } else {
             hasFailed = !backups.isAlone && runOne(seed ?? 1) || backups.runOne(seed ?? 1, isTraced: trace)
         }
+
         if counters { backups.showCounters() }
         if hasFailed { throw ExitCode(1) }
     }
 
+    /// Simulates a cluster for one seed, and prints the result. Returns whether the seed has failed.
     private func runOne(_ seed: UInt64) -> Bool {
         let options = options(seed)
         print("seed \(seed): \(options)")
         let report = SimulationThread.run(options, print: trace ? { print($0) } : nil)
+
         if let text = report.failureText { print(text) }
         if counters { show(report.counters) }
+
         let milliseconds = report.virtualNanoseconds / 1_000_000
         print(
             "seed \(seed) \(report.violation == nil ? "passed" : "FAILED"): \(report.steps) events, "
@@ -84,6 +89,7 @@ struct MartletSimulate: ParsableCommand {
         for (name, value) in counters.listing { print("  \(name) \(value)") }
     }
 
+    /// Returns whether any of the seeds has failed.
     private func runMany(_ range: ClosedRange<UInt64>, _ backups: BackupSeeds) -> Bool {
         let pool = SeedPool(range, jobs: jobs, seconds: seconds, backups: backups) { options($0) }
         pool.run()

@@ -1,5 +1,5 @@
-/// A planted bug, to prove that `BackupChecker` finds it. Production's code knows none of them: the simulator changes what
-/// goes into a turn.
+/// A planted bug, to prove that `BackupChecker` finds it. Production's code knows none of them: the simulator changes
+/// what goes into a turn.
 package enum BackupBug: String, CaseIterable, Sendable {
     case trustSizes = "backup-trust-sizes"
     case forgetLag = "backup-forget-lag"

@@ -1,7 +1,7 @@
 import MartletBackupCore
 import MartletPrimitives
 
-/// The demands on removals, and on room.
+/// Checks that members remove only the backups that they may remove, and that they free space when they can.
 extension BackupChecker {
     /// The order of a cluster's backups: those of its ended histories come first.
     private struct Position: Comparable {
@@ -14,11 +14,12 @@ extension BackupChecker {
     /// The time that a member may take to make room: three attempts, and a new listing of a bucket.
     static func roomPatience(_ world: BackupSimulation) -> Int { world.options.isBucket ? 400_000 : 200_000 }
 
-    /// Nil for a file that is none of the cluster's business.
+    /// Returns nil for a file of another branch, or of a history that this cluster has not ended.
     private func position(of name: BackupName, in cluster: SimulatedCluster) -> Position? {
         if name.history == cluster.history {
             return cluster.log.has(name.end.entry) ? Position(rank: 0, index: name.end.index) : nil
         }
+
         guard let rank = cluster.past.ends.firstIndex(where: { $0.history == name.history }) else { return nil }
         let log = cluster.past.ends[rank].log
         guard name.end.index > log.lastIndex || log.has(name.end.entry) else { return nil }
@@ -27,6 +28,8 @@ extension BackupChecker {
 
     private func day(of name: BackupName) -> Int { name.end.seconds / 86_400 }
 
+    /// Checks that the member may remove the file, given the files that it has seen. `told` has the retention rules
+    /// that the other members had announced when the removal began.
     func checkRemoval(
         of stored: SimulatedLocation.Stored, by member: SimulatedMember, _ process: SimulatedProcess,
         told: [MemberID: RetentionRule]
@@ -35,9 +38,11 @@ extension BackupChecker {
         func violation(_ reason: String) -> BackupViolation {
             BackupViolation(checker: "removal", message: "\(member.title) removes \(name.text), \(reason)")
         }
+
         guard let own = position(of: name, in: cluster) else {
             throw violation("which belongs to another branch, or to a history that nobody has ended")
         }
+
         let others: [(name: BackupName, position: Position)] = process.seen.compactMap { other in
             guard other.kind == .snapshot, other != name, let otherPosition = position(of: other, in: cluster) else {
                 return nil
@@ -45,6 +50,7 @@ extension BackupChecker {
             return (other, otherPosition)
         }
         let later = others.filter { $0.position >= own }
+
         if let end = cluster.past.ends.first(where: { $0.history == name.history }) {
             if process.seen.contains(where: { $0.history == end.history && $0.end.index > end.last }) {
                 throw violation("although that history has continued")
@@ -54,6 +60,7 @@ extension BackupChecker {
                 throw violation("which has the newest state that a restore left out")
             }
         }
+
         let isOwn = name.history == cluster.history && name.member == member.id
         let otherRules = isOwn ? [] : cluster.members.compactMap { told[$0.id] }
         for rule in [process.schedule.rule] + otherRules {
@@ -67,10 +74,12 @@ extension BackupChecker {
         }
     }
 
+    /// Checks that a member whose writes fail for lack of space does not keep needless files for too long.
     func checkRoom(for member: SimulatedMember, refusedSince: Int) throws(BackupViolation) {
         guard location.faults.isEmpty, member.cluster.connected.count == member.cluster.members.count,
             world.now - max(refusedSince, world.disturbedAt) > Self.roomPatience(world)
         else { return }
+
         let needless = needlessBytes(for: member)
         guard location.usedBytes - needless + SimulatedLocation.snapshotBytes <= location.capacityBytes else { return }
         throw BackupViolation(
@@ -80,10 +89,14 @@ extension BackupChecker {
                 + "are needless, and \(location.usedBytes) of \(location.capacityBytes) are used")
     }
 
-    /// The size of the files that the member must be able to remove. Where a history has forked or gone on, it counts none.
+    /// The size of the files that the member must be able to remove. The files of a history that has forked, or has
+    /// continued after its end, are not counted.
     private func needlessBytes(for member: SimulatedMember) -> Int {
         let cluster = member.cluster
         let rules = cluster.members.compactMap { $0.process?.schedule.rule }
+
+        // The files are collected from the oldest history on. An ended history must keep its newest snapshot and what
+        // follows it.
         var files: [SimulatedLocation.Stored] = []
         var pinned: [BackupName] = []
         for end in cluster.past.ends.reversed() + [.init(history: cluster.history, log: cluster.log, last: .zero)] {
@@ -96,6 +109,8 @@ extension BackupChecker {
             let newest = own.filter { $0.name.kind == .snapshot && !$0.isBad }.map(\.name.end.index).max() ?? .zero
             pinned += own.map(\.name).filter { $0.end.index >= newest }
         }
+
+        // Files before the oldest snapshot that any rule keeps are needless, unless they are pinned.
         let line = files.filter { $0.name.kind == .snapshot && !$0.isBad }.map(\.name)
         guard let count = rules.map(\.counts.newest).max(), line.count > count,
             let oldest = position(of: line[line.count - count], in: cluster)
@@ -103,6 +118,7 @@ extension BackupChecker {
         if rules.contains(where: { $0.counts.daily > 0 }) {
             pinned += line.filter { name in line.first { day(of: $0) == day(of: name) } == name }
         }
+
         return files.filter { stored in
             !stored.isBad && !pinned.contains(stored.name) && position(of: stored.name, in: cluster) ?? oldest < oldest
         }.reduce(0) { $0 + $1.sizeBytes }

@@ -9,9 +9,9 @@ import MartletPrimitives
 struct BackupChecker {
     /// The newest state that the location restores.
     struct Restorable {
-        /// Zero if there is none.
+        /// The last entry that can be restored; zero if there is none.
         var index = LogIndex.zero
-        /// The earliest time in the name of a file that ends there.
+        /// The earliest time in the name of a file that ends at `index`.
         var seconds = 0
     }
 
@@ -26,7 +26,8 @@ struct BackupChecker {
 
     func checkStep(of member: SimulatedMember, _ process: SimulatedProcess) throws(BackupViolation) {
         for cluster in world.running { try checkLag(of: cluster) }
-        // What the process has said at its last step outlives it.
+
+        // A long lag is remembered, because the member must still report it if it restarts after this step.
         process.debt = nil
         let lag = lagMilliseconds(process)
         guard member.cluster.leader === member, lag > 3 * process.schedule.changesMilliseconds + 4000,
@@ -35,6 +36,7 @@ struct BackupChecker {
         process.debt = SimulatedMember.Debt(since: world.now - lag, index: index)
     }
 
+    /// Checks that a file of changes contains exactly the entries that its name states.
     func checkContents(_ batches: [ChangeBatch], _ name: BackupName, of member: SimulatedMember) throws(BackupViolation)
     {
         var next = name.first
@@ -42,12 +44,14 @@ struct BackupChecker {
             guard entry.index == next, member.cluster.log.has(EntryID(term: entry.term, index: next)) else { break }
             next = next.advanced(by: 1)
         }
+
         guard next == name.end.index.advanced(by: 1), name.history == member.cluster.history else {
             throw BackupViolation(checker: "contents", message: "\(name.text) does not have the entries that it names")
         }
     }
 
-    /// After a calm with room, every cluster has all but its last writes at the location.
+    /// Checks that every cluster has backed up all but its newest writes, after a time without faults and with enough
+    /// space.
     func checkLiveness() throws(BackupViolation) {
         for cluster in world.running {
             guard let leader = cluster.leader, let process = leader.process else { continue }
@@ -63,13 +67,16 @@ struct BackupChecker {
 
     // MARK: The lag
 
+    /// Checks that the lag which the leader reports is at least the age of the oldest write that the location lacks.
     func checkLag(of cluster: SimulatedCluster) throws(BackupViolation) {
         guard let leader = cluster.leader, let process = leader.process, process.schedule.isContinuous,
             process.shownTerm == process.term
         else { return }
+
         let restorable = restorable(by: leader, process)
         if restorable.index == .zero { process.emptyAt = world.now }
         if let debt = leader.debt, restorable.index >= debt.index { leader.debt = nil }
+
         guard let index = firstLostWrite(of: leader, process) else { return }
         let lag = lagMilliseconds(process)
         func require(since: Int, _ reason: String) throws(BackupViolation) {
@@ -80,12 +87,15 @@ struct BackupChecker {
                 message: "\(leader.title) reports a lag of \(lag) ms, but the location lacks entry \(index), \(reason) "
                     + "\(world.now - since) ms ago")
         }
+
         guard !location.mayHideDamage(at: world.now) else { return }
         if let debt = leader.debt { try require(since: debt.since, "whose lag before the restart began") }
         // A leader that has not seen the location yet knows only that it lags.
         guard process.chainTerm == process.term else { return try require(since: world.now, "which it has looked for") }
         if lag > 0, location.mayHideExtent(at: world.now) { return }
-        // No member can know more than the names at the location say, or than it has seen since it serves.
+
+        // A member can date the lag only from the times in the file names, or from what it has seen since it began to
+        // serve.
         var known = restorable.seconds * 1000
         // The first snapshot may be a clone's, which the member finds only with its next listing.
         if let emptyAt = process.emptyAt, world.now <= emptyAt + location.reviewMilliseconds {
@@ -98,6 +108,7 @@ struct BackupChecker {
         process.status.lagSeconds(process.backlog, at: process.milliseconds(at: world.now)) * 1000
     }
 
+    /// The first write that the member has applied and that the location cannot restore; nil if there is none.
     private func firstLostWrite(of member: SimulatedMember, _ process: SimulatedProcess) -> LogIndex? {
         let log = member.cluster.log
         var index = max(restorable(by: member, process).index, LogIndex(1))
@@ -109,14 +120,17 @@ struct BackupChecker {
         return nil
     }
 
-    /// A bad file that is not empty counts as sound unless the process had a means to tell.
+    /// The newest state of the member's branch that the location restores. A damaged file that is not empty counts as
+    /// sound, unless the process was able to notice the damage.
     private func restorable(by member: SimulatedMember, _ process: SimulatedProcess) -> Restorable {
         if let known = process.restorable, known.version == location.version { return known.state }
+
         let cluster = member.cluster
         let names = location.files.filter { stored in
             stored.name.history == cluster.history && !stored.file.isPart && cluster.log.has(stored.name.end.entry)
                 && !(stored.isBad && (stored.sizeBytes == 0 || stored.witnesses.contains(process.number)))
         }.map(\.name)
+
         let incrementalFiles = names.filter { $0.kind == .changes }.sorted { $0.first < $1.first }
         var state = Restorable()
         for snapshot in names where snapshot.kind == .snapshot {
@@ -127,6 +141,7 @@ struct BackupChecker {
             }
             state.index = max(state.index, reached)
         }
+
         state.seconds = names.filter { $0.end.index == state.index }.map(\.end.seconds).min() ?? 0
         process.restorable = (location.version, state)
         return state

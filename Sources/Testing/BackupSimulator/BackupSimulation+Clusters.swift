@@ -2,7 +2,8 @@ import MartletBackupCore
 import MartletPrimitives
 import MartletStateMachine
 
-/// The lives of clusters and members, and their log.
+/// Starts and stops clusters and members, and stands in for Raft by electing leaders and appending to the committed
+/// log.
 extension BackupSimulation {
     var running: [SimulatedCluster] { clusters.filter(\.isRunning) }
 
@@ -17,12 +18,14 @@ extension BackupSimulation {
         let cluster = SimulatedCluster(number: clusters.count, history: history, log: log, past: past)
         clusters.append(cluster)
         trace("cluster \(cluster.number) begins with history \(history.hex(width: 16)) at \(log.lastIndex): \(rules)")
+
         for (position, rule) in rules.enumerated() {
             let member = SimulatedMember(cluster, id: MemberID(UInt64(position + 1)), rule: rule)
             member.applied = log.lastIndex
             member.persisted = log.lastIndex
             cluster.members.append(member)
         }
+
         for member in cluster.members { start(member) }
         write(to: cluster)
     }
@@ -41,8 +44,10 @@ extension BackupSimulation {
 
     func start(_ member: SimulatedMember) {
         guard member.process == nil, member.cluster.isRunning else { return }
+
         trace("\(member.title) starts")
         processCount += 1
+
         let schedule = BackupSchedule(
             rule: member.rule, changesMilliseconds: options.changesMilliseconds, isEncrypted: false,
             isBucket: options.isBucket)
@@ -50,17 +55,19 @@ extension BackupSimulation {
         let process = SimulatedProcess(
             number: processCount, schedule: schedule, backlog: ChangeBacklog(bytesMax: 12_000), startTime: now,
             clockErrorSeconds: pick(errors) ?? 0)
+
         member.process = process
         member.isIsolated = false
         member.applied = member.persisted
         if member.peersNote == .unreadable { member.told = [:] }
         if bug == .forgetLag { member.lagNote = .missing }
+
         process.terms = member.cluster.log.prefix(through: member.applied).branch.terms
         process.backlog.begin(after: member.cluster.log.entry(at: member.applied))
         settle(member.cluster)
     }
 
-    /// Lets the member send its last changes.
+    /// Stops a member cleanly, so that it can back up its last changes.
     func stop(_ member: SimulatedMember) {
         guard let process = member.process, process.turn != nil else { return crash(member) }
         trace("\(member.title) stops")
@@ -73,12 +80,15 @@ extension BackupSimulation {
     func crash(_ member: SimulatedMember) {
         guard let process = member.process else { return }
         trace("\(member.title) is gone")
+
+        // An interrupted write leaves a partial file in a directory, but not in a bucket.
         for lane in BackupLane.allCases {
             guard !options.isBucket, location.usedBytes < location.capacityBytes,
                 let name = process.lanes[lane]?.writing
             else { continue }
             location.put(SimulatedLocation.Stored(file: BackupFile(name, sizeBytes: 1, isPart: true)))
         }
+
         member.process = nil
         if let debt = process.debt { member.debt = debt }
         if member.cluster.leader === member { member.cluster.leader = nil }
@@ -100,6 +110,7 @@ extension BackupSimulation {
             for member in connected { member.process?.leader = .none }
             return
         }
+
         if cluster.leader?.isConnected != true, let leader = pick(connected) {
             count("elections")
             let last = cluster.log[cluster.log.lastIndex]
@@ -110,14 +121,17 @@ extension BackupSimulation {
             for member in cluster.members where member !== leader { member.debt = nil }
             trace("\(leader.title) leads in term \(term)")
         }
+
         for member in connected { catchUp(member) }
     }
 
+    /// Applies the entries that the member lacks, and adds them to the backlog of its backups.
     private func catchUp(_ member: SimulatedMember) {
         guard let process = member.process else { return }
         let log = member.cluster.log
         process.leader = member.cluster.leader?.id ?? .none
         process.term = log[log.lastIndex].term
+
         var isUrgent = false
         while member.applied < log.lastIndex {
             let index = member.applied.advanced(by: 1)
@@ -129,11 +143,13 @@ extension BackupSimulation {
                 revision: log[index].revision, stateHash: 0)
             if process.backlog.record(batch, at: process.milliseconds(at: now)) { isUrgent = true }
         }
+
         if random.chance(oneIn: 20) { member.persisted = member.applied }
         if process.turn == nil { return beginBackups(member, process) }
         if isUrgent { raise(.changes, of: member) }
     }
 
+    /// Writes to the cluster at random intervals for as long as it runs.
     private func write(to cluster: SimulatedCluster) {
         after(random.next(in: 500..<6000)) { [self] in
             guard cluster.isRunning else { return }

@@ -1,7 +1,7 @@
 import MartletBackupCore
 import MartletPrimitives
 
-/// What happens to members, to the location, and by the operator's hand.
+/// The mishaps of a run: failures of members, faults of the backup location, and actions of the operator.
 extension BackupSimulation {
     private enum Mishap: CaseIterable {
         case crash, restart, newSettings, isolation, election, dayOff, idleness, unreadableNotes
@@ -15,9 +15,11 @@ extension BackupSimulation {
         guard let mishap = pick(Mishap.allCases + [.fault, .crash, .restore, .cutFile]), let cluster = pick(running),
             let member = random.chance(oneIn: 2) ? cluster.leader ?? pick(cluster.members) : pick(cluster.members)
         else { return }
+
         trace("mishap \(mishap) at \(member.title)")
         count("mishap \(mishap)")
         disturbedAt = max(disturbedAt, now)
+
         switch mishap {
         case .crash, .restart, .newSettings, .isolation, .election, .dayOff, .idleness, .unreadableNotes:
             cause(mishap, to: member)
@@ -93,7 +95,7 @@ extension BackupSimulation {
     }
 
     private func causeAtLocation(_ mishap: Mishap, _ member: SimulatedMember) {
-        // The newest files are those that matter.
+        // Damage hits one of the newest files, because a restore depends on those.
         let position = location.files.count - 1 - random.next(in: 0..<8)
         switch mishap {
         case .fault:
@@ -129,6 +131,7 @@ extension BackupSimulation {
             location.change { $0 = away }
         default: return
         }
+
         location.noteDamage(at: now)
     }
 
@@ -149,7 +152,8 @@ extension BackupSimulation {
                 switchOff(cluster)
                 last = LogIndex(UInt64(random.next(in: 1..<Int(last.rawValue) + 1)))
             }
-            // The copy is a branch of its own, and the original goes on in another term than the copy's.
+            // The copy becomes a branch of its own, because it elects its leader in a term that the original never
+            // uses.
             begin(
                 history: cluster.history, log: cluster.log.prefix(through: last), past: cluster.past,
                 rules: [member.rule])
@@ -159,7 +163,7 @@ extension BackupSimulation {
         }
     }
 
-    /// Begins a cluster from a state of `old`, or of a history before it.
+    /// Restores a new cluster from a state of `old`, or of one of its ancestors.
     private func restore(after old: SimulatedCluster, replacing member: SimulatedMember?, endsRestored: Bool) {
         let earlier = clusters.filter { other in old.past.ancestors.contains { $0.history == other.history } }
         let source = random.chance(oneIn: 3) ? pick(earlier) ?? old : old
@@ -167,6 +171,7 @@ extension BackupSimulation {
         let index = LogIndex(UInt64(random.chance(oneIn: 2) ? last : random.next(in: 1..<last + 1)))
         let image = source.log.prefix(through: index)
 
+        // Production's code decides which histories this restore ends.
         var ending = HistoryEnding()
         ending.replaced = member.map { old.lineage(at: $0.persisted) }
         ending.replacedLogEnd = member?.applied ?? .zero
@@ -176,6 +181,7 @@ extension BackupSimulation {
             guard let history = stored.name.history else { continue }
             ending.locationEnds[history] = max(ending.locationEnds[history] ?? .zero, stored.name.end.index)
         }
+
         var past = SimulatedPast()
         past.ancestors = [Ancestor(history: source.history, index: index)] + source.past.ancestors
         let value = EndedHistory.encode(ending.histories(restoring: source.lineage(at: index)), clusterID: 1)
@@ -183,6 +189,7 @@ extension BackupSimulation {
         past.contained = source.past.contained
         past.contained[source.history] = image
 
+        // The checker needs the ended histories too, computed without production's code.
         func end(_ history: UInt64, _ log: SimulatedLog, last: LogIndex) -> SimulatedPast.End {
             SimulatedPast.End(history: history, log: log, last: max(last, ending.locationEnds[history] ?? .zero))
         }
@@ -192,6 +199,7 @@ extension BackupSimulation {
         }
         if endsRestored { ends.append(end(source.history, image, last: index)) }
         if ends.contains(where: { $0.history == source.history }) { ends += source.past.ends }
+
         for var end in ends where !past.ends.contains(where: { $0.history == end.history }) {
             if end.history == source.history, image.has(end.log.entry(at: end.log.lastIndex)) {
                 end.log = image
@@ -199,6 +207,7 @@ extension BackupSimulation {
             }
             past.ends.append(end)
         }
+
         let first = SimulatedLog.Record(term: Term(1), revision: image[index].revision + 1000, time: now)
         let rules = random.chance(oneIn: 2) ? old.members.map(\.rule) : rules(1)
         begin(history: random.next(), log: SimulatedLog(records: [first]), past: past, rules: rules)

@@ -1,7 +1,7 @@
 import MartletBackupCore
 import MartletPrimitives
 
-/// Runs the turns, and carries out their actions, like the server's threads.
+/// Runs `BackupTurn` and executes its actions, as the server's backup threads do.
 extension BackupSimulation {
     func beginBackups(_ member: SimulatedMember, _ process: SimulatedProcess) {
         process.servingTime = now
@@ -9,13 +9,14 @@ extension BackupSimulation {
         process.turn = BackupTurn(
             process.schedule, view(of: member, process), backlog: process.backlog, peersNote: member.peersNote,
             lagNote: member.lagNote)
+
         for lane in BackupLane.allCases where lane == .snapshots || process.schedule.isContinuous {
             process.lanes[lane] = SimulatedProcess.Lane()
             finish(lane, of: member, after: 1) { .woke }
         }
     }
 
-    /// Ends the present wait of a lane, or its next one.
+    /// Wakes a lane. If the lane is not waiting now, its next wait ends at once.
     func raise(_ lane: BackupLane, of member: SimulatedMember) {
         guard let process = member.process, let state = process.lanes[lane] else { return }
         process.lanes[lane]?.isRaised = !state.isWaiting
@@ -28,6 +29,7 @@ extension BackupSimulation {
         var lineage = BackupLineage(
             history: cluster.history, branch: branch, ancestors: cluster.past.ancestors, ended: cluster.past.ended)
         if bug == .keepEnded { lineage.ended = [] }
+
         var view = BackupMember(
             id: member.id, lineage: lineage, milliseconds: process.milliseconds(at: now),
             seconds: process.seconds(at: now))
@@ -44,9 +46,11 @@ extension BackupSimulation {
         _ lane: BackupLane, of member: SimulatedMember, after milliseconds: Int, _ result: @escaping () -> BackupEvent
     ) {
         guard let process = member.process else { return }
+
         process.lanes[lane]?.count += 1
         process.lanes[lane]?.isWaiting = false
         let count = process.lanes[lane]?.count
+
         after(milliseconds) { [self] in
             guard member.process === process, process.lanes[lane]?.count == count else { return }
             process.lanes[lane]?.isWaiting = false
@@ -60,13 +64,16 @@ extension BackupSimulation {
     ) {
         let view = view(of: member, process)
         guard violation == nil, let step = process.turn?.run(lane, after: event, view) else { return }
+
         steps += 1
         process.status = step.status
         process.shownTerm = view.leadingTerm
         member.peersNote = step.effects.peersNote ?? member.peersNote
         member.lagNote = step.effects.lagNote ?? member.lagNote
+
         for notice in step.effects.notices { note(notice, member, process) }
         if step.effects.wakesOtherLane { raise(lane.other, of: member) }
+
         check { () throws(BackupViolation) in try BackupChecker(self).checkStep(of: member, process) }
         perform(step.action, lane, member, process)
     }
@@ -125,7 +132,7 @@ extension BackupSimulation {
             }
         case .verify(let receipt): access(lane, member) { [self] in verify(receipt, process) }
         case .remove(let text):
-            // An answer that comes while the request is on its way cannot call it back.
+            // A response that comes while the request is on its way cannot call it back.
             let told = member.told
             access(lane, member, millisecondsMax: 30) { [self] in remove(text, member, process, told: told) }
         case .checkRecipients, .identify: invariantFailed("no simulated file is encrypted, or of an earlier release")
@@ -136,6 +143,7 @@ extension BackupSimulation {
         guard !member.isIsolated else { return [] }
         return member.cluster.connected.filter { $0 !== member }.compactMap { other in
             guard let process = other.process else { return nil }
+
             member.told[other.id] = process.schedule.rule
             let lag = process.status.notedLagSeconds(at: process.milliseconds(at: now))
             var announcement = BackupAnnouncement(
@@ -145,6 +153,8 @@ extension BackupSimulation {
         }
     }
 
+    /// Runs `body` as a request to the backup location, after a delay. The request fails if the location is down or
+    /// hangs.
     private func access(
         _ lane: BackupLane, _ member: SimulatedMember, millisecondsMax: Int = 200, _ body: @escaping () -> BackupEvent
     ) {
@@ -154,6 +164,7 @@ extension BackupSimulation {
             location.noteHidden(at: now, until: now + milliseconds)
             disturbedAt = max(disturbedAt, now + milliseconds)
         }
+
         finish(lane, of: member, after: milliseconds) { [self] in
             guard location.faults.isDisjoint(with: [.isDown, .hangs]) else {
                 location.noteHidden(at: now, until: now)
@@ -169,6 +180,7 @@ extension BackupSimulation {
             let names = files.filter { !$0.isPart }.map(\.name)
             process.seen = names + (scope == .all ? [] : process.seen.filter { !names.contains($0) })
         }
+
         guard bug == .trustSizes else { return .listed(files) }
         return .listed(files.map { BackupFile($0.name, sizeBytes: nil, isPart: $0.isPart) })
     }
@@ -187,16 +199,19 @@ extension BackupSimulation {
                 options.hidesFullness ? .other : .full, "no room", receipt: options.isBucket ? receipt : nil)
             return .failed(failure)
         }
+
         trace("\(member.title) writes \(name.text)")
         process.lanes[lane]?.refusedSince = nil
         let isGarbled = location.faults.contains(.garbles)
         let file = BackupFile(name, sizeBytes: bytes)
         location.put(
             SimulatedLocation.Stored(file: file, isBad: isGarbled, witnesses: isGarbled ? [] : [process.number]))
+
         if name.kind == .snapshot {
             process.seen = process.seen.filter { $0 != name } + [name]
             process.unverified.insert(name.text)
         }
+
         guard location.faults.contains(.losesResponses) else { return .written(receipt) }
         return .failed(BackupFailure(.other, "no response", receipt: receipt))
     }
@@ -205,10 +220,12 @@ extension BackupSimulation {
         guard !location.faults.contains(.refusesReads), var stored = location.stored(receipt.name) else {
             return .failed(BackupFailure(.other, "\(receipt.name.text) cannot be read"))
         }
+
         guard stored.isBad || stored.sizeBytes != receipt.sizeBytes else {
             process.unverified.remove(receipt.name.text)
             return .done
         }
+
         location.noteDamage(at: now)
         stored.witnesses.insert(process.number)
         location.put(stored)
@@ -220,6 +237,7 @@ extension BackupSimulation {
         _ text: String, _ member: SimulatedMember, _ process: SimulatedProcess, told: [MemberID: RetentionRule]
     ) -> BackupEvent {
         if location.faults.contains(.refusesRemovals) { return .failed(BackupFailure(.other, "access denied")) }
+
         trace("\(member.title) removes \(text)")
         if let stored = location.files.first(where: { $0.file.text == text }), !stored.file.isPart {
             count(stored.name.history == member.cluster.history ? "files removed" : "files of ended histories removed")
@@ -231,6 +249,7 @@ extension BackupSimulation {
                 location.noteDamage(at: now)
             }
         }
+
         process.seen.removeAll { $0.text == text }
         location.change { $0.removeAll { $0.file.text == text } }
         return .done

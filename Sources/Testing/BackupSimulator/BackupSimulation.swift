@@ -1,11 +1,12 @@
-// Simulates the backups of several clusters at one location, in one thread, from one seed. Every member runs production's
-// `BackupTurn`. Raft and the store are reduced to what that turn sees: a committed log, terms, and a leader.
+// Simulates the backups of several clusters at one location, in one thread, from one seed. Every member runs
+// production's `BackupTurn`. Raft and the store are reduced to what that turn sees: a committed log, terms, and a
+// leader.
 //
-// Owner: one thread. How it works: time is a number, and all events are in one queue. An action takes effect when it ends,
-// so other members act in between. `BackupChecker` judges after every step.
+// Owner: one thread. How it works: time is a number, and all events are in one queue. An action takes effect when it
+// ends, so other members act in between. `BackupChecker` judges after every step.
 //
-// Phases: mishaps (`BackupSimulation+Mishaps.swift`), a calm in which the location may be tight, and a calm with room, after
-// which no leader may lag.
+// Phases: first the mishaps happen (`BackupSimulation+Mishaps.swift`). A time without faults follows, in which the
+// location may be nearly full. Then the location gets unlimited space, and at the end no leader may lag.
 //
 // Invariants: this code reads no clock and no random generator without a seed, and no event depends on the order of a
 // dictionary or a set.
@@ -43,7 +44,7 @@ package struct BackupSimulationReport: Sendable {
 
 package final class BackupSimulation {
     struct Options {
-        /// 0 for snapshots alone.
+        /// The interval between two files of changes; 0 if only snapshots are written.
         let changesMilliseconds: Int
         let isBucket: Bool
         /// True if a full location only says that access is denied.
@@ -69,7 +70,7 @@ package final class BackupSimulation {
     var random: PRNG
     /// The true time, in milliseconds since 1970. A run begins a little before a midnight.
     var now: Int
-    /// Those that run, and those that have run.
+    /// All clusters of the run, including those that were switched off.
     var clusters: [SimulatedCluster] = []
     var usedTerms: Set<UInt64> = []
     var processCount = 0
@@ -85,7 +86,7 @@ package final class BackupSimulation {
     private var counters: [String: Int] = [:]
     private var lines: [() -> String] = []
 
-    /// - Parameter print: Hears of every event.
+    /// - Parameter print: receives a line for every event.
     package static func run(
         seed: UInt64, bug: BackupBug? = nil, print: ((String) -> Void)? = nil
     ) -> BackupSimulationReport {
@@ -107,11 +108,14 @@ package final class BackupSimulation {
         var random = random
         let isBucket = options.isBucket
         self.options = options
-        // An audit is due after 30 intervals in a bucket, and here after two in a directory. Three more are for its
-        // round. A bucket's listing of more than 120 names is due one interval later for every four.
+
+        // A member checks its files again after 30 intervals in a bucket, and here after two in a directory. It gets
+        // three more intervals to finish that check. In a bucket, every four names beyond 120 delay a listing by one
+        // more interval.
         location = SimulatedLocation(noticeMilliseconds: (isBucket ? 33 : 5) * 4000) { names in
             isBucket ? max(0, names / 4 - 30) * 4000 : 0
         }
+
         now = (1_769_385_600 - random.next(in: 0..<600)) * 1000
         self.random = random
         self.seed = seed
@@ -121,20 +125,25 @@ package final class BackupSimulation {
 
     private func run() -> BackupSimulationReport {
         bootstrapCluster(memberCount: [1, 1, 2, 3][random.next(in: 0..<4)])
+
         for _ in 0..<24 {
             pass(milliseconds: random.next(in: 1000..<60_000))
             if violation == nil { causeMishap() }
         }
+
         endMishaps()
         if random.chance(oneIn: 2) { tighten() }
         pass(milliseconds: BackupChecker.roomPatience(self) + 150_000)
+
         location.capacityBytes = .max
         pass(milliseconds: 150_000)
         check { () throws(BackupViolation) in try BackupChecker(self).checkLiveness() }
+
         let report = BackupSimulationReport(
             seed: seed, violation: violation, steps: steps, counters: counters, options: "\(options)",
             lastLines: violation == nil ? [] : lines.suffix(Self.linesMax).map { $0() })
-        // The closures hold this object.
+
+        // The closures retain this object, so they are dropped to break the cycle.
         jobs = Heap()
         lines = []
         return report
@@ -162,12 +171,14 @@ package final class BackupSimulation {
 
     func count(_ kind: String) { counters[kind, default: 0] += 1 }
 
-    /// The text is made only if somebody reads it.
+    /// Adds a line to the trace. The text is built only if the line is printed or reported.
     func trace(_ text: @escaping @autoclosure () -> String) {
         guard violation == nil else { return }
+
         let time = now
         func line() -> String { "\(UTCTime.text(time / 1000)) +\(time % 1000) ms  \(text())" }
         print?(line())
+
         if lines.count == 2 * Self.linesMax { lines.removeFirst(Self.linesMax) }
         lines.append(line)
     }

@@ -7,7 +7,7 @@ struct SimulatedLog {
     struct Record {
         let term: Term
         let revision: Int64
-        /// The true time.
+        /// The simulated time of the commit in milliseconds, without the error of any member's clock.
         let time: Int
     }
 
@@ -19,7 +19,8 @@ struct SimulatedLog {
 
     func entry(at index: LogIndex) -> EntryID { EntryID(term: self[index].term, index: index) }
 
-    /// No two branches have the same term, so one entry stands for all before it.
+    /// Returns whether the log contains the entry. No two branches use the same term, so all earlier entries then match
+    /// too.
     func has(_ entry: EntryID) -> Bool { entry.index <= lastIndex && self[entry.index].term == entry.term }
 
     func prefix(through index: LogIndex) -> SimulatedLog {
@@ -35,20 +36,22 @@ struct SimulatedLog {
     }
 }
 
-/// What a cluster has from before its history.
+/// The earlier histories that a cluster has inherited through restores.
 struct SimulatedPast {
     /// A history that the operator has ended.
     struct End {
         let history: UInt64
-        /// As far as the restore knew it.
+        /// The history's entries, as far as the restore knew them.
         var log: SimulatedLog
+        /// The highest index of the history that the restore has seen, in the replaced log or at the location.
         var last: LogIndex
     }
 
-    /// These two are what production's code has made of the restores.
+    /// The histories from which the data was restored, as the members' turns see them.
     var ancestors: [Ancestor] = []
+    /// The ended histories, as production's code has computed them.
     var ended: [EndedHistory] = []
-    /// The truth, for the checker. The nearest comes first.
+    /// The ended histories, computed independently for the checker. The most recent one comes first.
     var ends: [End] = []
     /// The entries of earlier histories that have led to the cluster's data.
     var contained: [UInt64: SimulatedLog] = [:]
@@ -74,7 +77,7 @@ final class SimulatedCluster {
 
     var connected: [SimulatedMember] { members.filter(\.isConnected) }
 
-    /// What a store says that ends with this entry.
+    /// The lineage of a store whose last applied entry is `index`.
     func lineage(at index: LogIndex) -> BackupLineage {
         BackupLineage(
             history: history, branch: log.prefix(through: index).branch, ancestors: past.ancestors, ended: past.ended)
@@ -83,7 +86,8 @@ final class SimulatedCluster {
 
 /// A machine and its disk.
 final class SimulatedMember {
-    /// A lag that a process has reported at its end, and the write that the location lacked.
+    /// A lag that the member must still report after a restart: its start time, and the first write that the location
+    /// lacked.
     struct Debt {
         let since: Int
         let index: LogIndex
@@ -99,7 +103,7 @@ final class SimulatedMember {
     var persisted = LogIndex(1)
     var peersNote = BackupNote.missing
     var lagNote = BackupNote.missing
-    /// The rules that the others have told it, for the checker.
+    /// The retention rules that the other members have announced to this one. Only the checker reads them.
     var told: [MemberID: RetentionRule] = [:]
     var debt: Debt?
 
@@ -113,12 +117,13 @@ final class SimulatedMember {
     var isConnected: Bool { process?.isStopping == false && !isIsolated }
 }
 
-/// One life of a member.
+/// One process of a member, from its start until it stops or crashes.
 final class SimulatedProcess {
     struct Lane {
         /// Counts the actions, so that a wait that has ended early does not end again.
         var count = 0
         var isWaiting = false
+        /// True if the lane was woken during an action, so that its next wait must end at once.
         var isRaised = false
         /// The file that is being written.
         var writing: BackupName?
@@ -140,20 +145,21 @@ final class SimulatedProcess {
     var leader = MemberID.none
     var term = Term.zero
 
-    // For the checker.
-    /// The time at which the member began to serve, and its turn with it.
+    // The remaining properties are for the checker.
+    /// The time at which the member began to serve and to run its backups.
     var servingTime = 0
-    /// The term in which the turn has last been shown that it leads.
+    /// The term in which the member led during its last turn; nil if it did not lead.
     var shownTerm: Term?
-    /// The term in which it has taken over the chain that it has.
+    /// The term in which the process began or resumed its current chain; nil without a chain.
     var chainTerm: Term?
-    /// The files that it has reason to believe in.
+    /// The files that the process has listed or written, and may therefore assume to exist.
     var seen: [BackupName] = []
+    /// The names of the snapshots that the process has written but not yet verified.
     var unverified: Set<String> = []
     var debt: SimulatedMember.Debt?
-    /// What the location restores, with the location's version.
+    /// The cached state that the location restores. It is valid while the location has this version.
     var restorable: (version: Int, state: BackupChecker.Restorable)?
-    /// The last time at which the location restored nothing of its branch.
+    /// The last time at which the location could restore nothing of the member's branch.
     var emptyAt: Int?
 
     init(number: Int, schedule: BackupSchedule, backlog: ChangeBacklog, startTime: Int, clockErrorSeconds: Int) {

@@ -1,7 +1,8 @@
 import MartletBackupCore
 import MartletPrimitives
 
-/// A backup location in memory. A file contains what its name says, which is checked when it is written, unless it is bad.
+/// A backup location in memory. Files have names and sizes, but no contents. The contents are checked against the name
+/// when a file is written, and damage is a flag.
 final class SimulatedLocation {
     enum Fault: CaseIterable {
         case isDown, hangs, refusesReads, refusesRemovals, garbles, losesResponses
@@ -9,9 +10,9 @@ final class SimulatedLocation {
 
     struct Stored {
         var file: BackupFile
-        /// True if it was cut short or garbled.
+        /// True if the file was truncated or garbled.
         var isBad = false
-        /// The processes that can tell if it is bad: they know its size from before, or have read it back.
+        /// The processes that can notice damage to the file, because they know its earlier size or have read it back.
         var witnesses: Set<Int> = []
 
         var name: BackupName { file.name }
@@ -26,15 +27,16 @@ final class SimulatedLocation {
     private let noticeMilliseconds: Int
     /// The time by which every leader must have noticed the last damage.
     private var noticeDeadline = 0
-    /// The time by which a leader that lags already must have noticed how much more the last damage has cost.
+    /// The time by which a leader that already reports a lag must have noticed the full extent of the last damage.
     private var reviewDeadline = 0
+    /// The time until which an outage hides the files from a member.
     private var hiddenUntil = 0
     /// The files of a disk that is not mounted.
     var away: [Stored] = []
-    /// Changes with the files.
+    /// Increases with every change of the files, so that the checker can cache its results.
     private(set) var version = 0
     private(set) var files: [Stored] = []
-    /// The most files that it has had.
+    /// The highest number of files that the location has contained.
     private var namesMax = 0
     /// The time that the manual adds for a listing of this many names.
     private let listingMilliseconds: (Int) -> Int
@@ -59,9 +61,11 @@ final class SimulatedLocation {
         if mayHideExtent(at: time) { reviewDeadline = max(reviewDeadline, hiddenUntil + noticeMilliseconds) }
     }
 
+    /// Returns whether a leader may still be unaware of the last damage.
     func mayHideDamage(at time: Int) -> Bool { time <= noticeDeadline }
 
-    /// A chain without a snapshot rests on the whole location, and the manual allows more time for a longer listing.
+    /// Returns whether a leader may still be unaware of how much the last damage has destroyed. To find that out for a
+    /// chain without a snapshot, it must list the whole location, and the manual allows more time for a longer listing.
     func mayHideExtent(at time: Int) -> Bool {
         time <= reviewDeadline + listingMilliseconds(namesMax)
     }

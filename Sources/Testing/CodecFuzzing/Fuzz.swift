@@ -1,3 +1,9 @@
+// CodecFuzzing: checks the server's protobuf codecs with arbitrary bytes, for `make fuzz` and for seeded tests.
+//
+// Owner thread: none. The module has no state.
+//
+// Invariants: a decoder returns or throws, and never traps. A second round trip changes no byte.
+
 package import MartletPrimitives
 package import MartletWire
 
@@ -127,11 +133,13 @@ extension WatchResponseView {
         let records = events.map { event in
             (event.isDelete, event.keyValue?.encoded() ?? Bytes(), event.previous?.encoded() ?? Bytes())
         }
+
         var size = head.encodedSize
         for (isDelete, record, previous) in records {
             size += EventCodec.fieldSize(
                 isDelete: isDelete, recordCount: record.count, previousCount: previous.count)
         }
+
         return Bytes(count: size) { buffer in
             var writer = ProtoWriter(buffer)
             head.write(to: &writer)
@@ -168,6 +176,7 @@ extension InternalRaftRequestView {
             case .downgradeInfoSet(let slice): (Number.downgradeInfoSet, slice)
             case .other(let number, let slice): (number, slice)
             }
+
         guard number != 0 else { return Bytes() }
         return InternalRaftRequest.encode(
             id: id, fieldNumber: number, body: slice, userName: Bytes(copying: userName),

@@ -131,6 +131,7 @@ package final class MemoryBackend: Backend {
             guard let index = state.image.records.firstIndex(where: { $0.revision == revision }),
                 byte < state.image.records[index].bytes.count
             else { return false }
+
             let old = state.image.records[index]
             let new = Record(
                 revision, isTombstone: old.isTombstone, checksum: old.checksum, UnsafeRawBufferPointer(old.bytes))
@@ -144,6 +145,7 @@ package final class MemoryBackend: Backend {
     package func damageCatalog(_ random: inout PRNG) {
         state.withLock { state in
             guard !state.image.blocks.isEmpty else { return }
+
             let index = random.next(in: 0..<state.image.blocks.count)
             switch random.next(in: 0..<4) {
             case 0: state.image.blocks.remove(at: index)
@@ -174,6 +176,7 @@ package final class MemoryBackend: Backend {
             if state.isClosed { return .closed }
             if state.isPoisoned { return .poisoned }
             guard state.hasRoom(for: batch) else { return .noSpace }
+
             state.commits += 1
             switch state.failures.removeValue(forKey: state.commits) {
             case .lost?:
@@ -186,6 +189,7 @@ package final class MemoryBackend: Backend {
                 return store(batch, in: &state.image)
             }
         }
+
         if let failure { throw failure }
     }
 
@@ -196,6 +200,7 @@ package final class MemoryBackend: Backend {
             image.records.removeAll { gone.contains($0.revision) }
             invariant(before - image.records.count == gone.count, "a removal of a record that is not stored")
         }
+
         for entry in batch.revisions {
             entry.visit { event, revision in
                 invariant(image.records.last.map { $0.revision < revision } ?? true, "revisions out of order")
@@ -205,6 +210,7 @@ package final class MemoryBackend: Backend {
                 image.records.append(record)
             }
         }
+
         for record in batch.imageRecords {
             invariant(image.records.last.map { $0.revision < record.revision } ?? true, "revisions out of order")
             image.records.append(
@@ -212,6 +218,7 @@ package final class MemoryBackend: Backend {
                     Record(record.revision, isTombstone: record.isTombstone, checksum: checksum, bytes)
                 })
         }
+
         for change in batch.meta { image.meta[change.key] = change.value }
         do throws(StoreError) { catalog.note(hasUnlisted: try catalog.update(for: batch, in: &image)) } catch {
             return error

@@ -1,3 +1,11 @@
+// Fakes: a file system (`MemoryFileSystem`) and a store backend (`MemoryBackend`) in memory, for tests and the
+// simulator.
+//
+// Owner thread: none. Each fake protects its state with a mutex.
+//
+// Invariants: the same seed and the same calls give the same results. A crash keeps everything that was synced or
+// committed.
+
 internal import CMartletPlatform
 package import MartletIOInterfaces
 internal import MartletPrimitives
@@ -85,6 +93,7 @@ package final class MemoryFileSystem: FileSystem, @unchecked Sendable {
                 state.nodes[node]!.openCount += 1
                 return (node, state.generation)
             }
+
             guard creates, state.hasParent(path) else { throw ErrorNumber(martlet_enoent()) }
             let node = state.makeNode()
             state.nodes[node]!.openCount = 1
@@ -227,6 +236,7 @@ package final class MemoryFileSystem: FileSystem, @unchecked Sendable {
             }
             do throws(ErrorNumber) { return .success(try body(&state)) } catch { return .failure(error) }
         }
+
         switch result {
         case .success(let value): return value
         case .failure(let error): throw IOError(operation, path, errno: error.number, offset: offset)
@@ -248,7 +258,7 @@ private struct ErrorNumber: Error {
     init(_ number: Int32) { self.number = number }
 }
 
-/// An open file. It is closed with the object at the latest.
+/// An open file. It is closed when the object is released, unless it was closed before.
 private final class MemoryFile: File {
     private let fileSystem: MemoryFileSystem
     var path: String
@@ -333,6 +343,7 @@ private final class MemoryFile: File {
             if state.generation == generation, !isRefused { failing(&state, node) }
         } _: { (state) throws(ErrorNumber) in
             guard state.generation == generation, !isRefused else { throw ErrorNumber(martlet_ebadf()) }
+
             let growth = size - state.nodes[node]!.bytes.count
             if growth > 0, growth > state.capacityBytes - state.usedBytes { throw ErrorNumber(martlet_enospc()) }
             return try body(&state.nodes[node]!)

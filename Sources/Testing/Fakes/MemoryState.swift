@@ -89,6 +89,7 @@ struct MemoryState {
                 }
             }
         }
+
         nodes[node]!.pending = []
     }
 
@@ -106,6 +107,7 @@ struct MemoryState {
             nodes[node]!.bytes = nodes[node]!.durable
             nodes[node]!.openCount = 0
         }
+
         let kept =
             switch random.next(in: 0..<3) {
             case 0: 0
@@ -114,6 +116,7 @@ struct MemoryState {
             }
         for change in pendingNames[..<kept] { durable.apply(change) }
         durable.prune()
+
         live = durable
         pendingNames = []
         locks = []

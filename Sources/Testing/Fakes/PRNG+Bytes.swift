@@ -1,7 +1,8 @@
 package import MartletPrimitives
 
 extension PRNG {
-    /// Random bytes. Tests are not optimised, so a loop of their own would take most of their time.
+    /// Returns random bytes. Test targets are not optimised, so this loop would take most of their time if it were in
+    /// them.
     package mutating func bytes(count: Int) -> Bytes {
         Bytes((0..<count).map { _ in UInt8(truncatingIfNeeded: next()) })
     }

@@ -1,7 +1,7 @@
-// FileFuzzing: feeds damaged files to the readers of files that people bring, for `make fuzz` and for seeded tests.
+// FileFuzzing: feeds damaged files to the readers of files that users supply, for `make fuzz` and for seeded tests.
 //
-// Random bytes end at a file's first check. So an input is a list of edits to a sound sample (`SampleFiles`), and it
-// may ask for the checksums to be made right again (`Resealing`).
+// Random bytes would fail a reader's first check. So an input is a list of edits to a valid sample (`SampleFiles`), and
+// it may ask for the checksums to be recomputed (`Resealing`).
 //
 // Owner thread: none.
 //
@@ -41,16 +41,18 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
 
     /// The sample after the edits in `input`.
     ///
-    /// An edit is a place (2 bytes), an operation (1 byte), and 1 to 8 bytes of data. Most operations overwrite. Some
-    /// insert, remove, or cut the file off.
+    /// An edit is a position (2 bytes), an operation (1 byte), and 1 to 8 bytes of data. Most operations overwrite
+    /// bytes. Some insert or remove bytes, or truncate the file.
     package func edited(by input: some Collection<UInt8>, reseals: Bool) -> [UInt8] {
         var (bytes, places) = Self.samples[Self.allCases.firstIndex(of: self) ?? 0]
         var rest: ArraySlice<UInt8> = Array(input)[...]
+
         while let low = rest.popFirst(), let high = rest.popFirst(), let operation = rest.popFirst() {
             let start: Int = min(places[(Int(high) << 8 | Int(low)) % places.count], bytes.count)
             let data: ArraySlice<UInt8> = rest.prefix(Int(operation & 7) + 1)
             let end: Int = min(start + data.count, bytes.count)
             rest = rest.dropFirst(data.count)
+
             switch operation {
             case 0xff: bytes.removeSubrange(start...)
             case 0xf0...: bytes.removeSubrange(start..<end)
@@ -58,6 +60,7 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
             default: bytes.replaceSubrange(start..<end, with: data)
             }
         }
+
         if reseals { Resealing.reseal(&bytes, as: self) }
         return bytes
     }
@@ -78,6 +81,7 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
             let directory: EtcdDirectory = try EtcdDirectory(
                 snapDirectory: SampleFiles.snapDirectory, logDirectory: SampleFiles.logDirectory, files,
                 options: EtcdDirectory.Options(learnersMax: 1) { _ in "hash" })
+
             _ = try directory.store.checksum()
             try directory.store.copy(into: backend) { _ in }
             return try Self.summary(of: backend, after: directory.entries)
@@ -88,6 +92,7 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
     private static func summary(of backend: MemoryBackend, after entries: [Entry]) throws -> String {
         let store: Store = try Store.open(backend: backend)
         let state: StateMachine = try StateMachine(store: store, lessor: Lessor(), identity: SampleFiles.identity)
+
         for entry in entries {
             if entry.kind == .normal {
                 _ = try state.apply(index: entry.index, term: entry.term, payload: entry.payload, now: 0)
@@ -96,16 +101,19 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
                     index: entry.index, term: entry.term, kind: entry.kind, payload: entry.payload, now: 0)
             }
         }
+
         let hash: UInt32 = try store.makeReader().hashKV(revision: 0).hash
         let members: Int = try StateMachine.members(in: store).members.count
         return "entry \(store.appliedIndex), revision \(store.currentRevision), \(members) members, hash \(hash)"
     }
 
-    /// Reads transactions and writes them as JSON again. What the reader took, the writer must take.
+    /// Reads transactions and writes them as JSON again, so that the writer runs on every message that the reader
+    /// accepts.
     private static func readRequests(_ bytes: [UInt8]) throws -> String {
         let type: APISchema.MessageType = SampleFiles.requestType(.txn)
         var reader: JSONRequestReader = JSONRequestReader(bytes, type: type)
         var output: [UInt8] = []
+
         while let message = try reader.next() {
             var writer: JSONMessageWriter = JSONMessageWriter(type)
             try message.withUnsafeBytes { try writer.write($0, isLast: true, to: &output) }
@@ -114,7 +122,7 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
     }
 }
 
-/// Runs one input of the fuzzer. Its first byte selects the format, and whether checksums are made right.
+/// Runs one input of the fuzzer. Its first byte selects the format, and whether the checksums are recomputed.
 package func fuzzFiles(_ input: UnsafeRawBufferPointer) {
     guard let choice = input.first else { return }
     let target: FileFuzzTarget = FileFuzzTarget.allCases[Int(choice >> 2) % FileFuzzTarget.allCases.count]

@@ -2,7 +2,7 @@ import MartletPrimitives
 import MartletSnapshots
 import MartletWire
 
-/// Makes the checksums of an edited file right, so that the edits reach the code behind the checks.
+/// Recomputes the checksums of an edited file, so that the edits reach the code behind the checks.
 enum Resealing {
     static func reseal(_ bytes: inout [UInt8], as target: FileFuzzTarget) {
         switch target {
@@ -14,6 +14,7 @@ enum Resealing {
         }
     }
 
+    /// Recomputes the FNV-1a hash of each of bbolt's two meta pages.
     private static func boltHeaders(_ bytes: inout [UInt8]) {
         for start in [0, 4096] where start + 80 <= bytes.count {
             let hash: UInt64 = bytes[start + 16..<start + 72].reduce(0xcbf2_9ce4_8422_2325) {
@@ -23,10 +24,11 @@ enum Resealing {
         }
     }
 
-    /// A checksum is a varint, so each frame is written anew.
+    /// Encodes each frame again, because a checksum is a varint whose length may change.
     private static func etcdLog(_ bytes: inout [UInt8]) {
         var output: [UInt8] = []
         var (offset, chain): (Int, UInt32) = (0, 0)
+
         while offset + 8 <= bytes.count, case let end = offset + 8 + number(at: offset, in: bytes), end <= bytes.count,
             let (kind, data) = fields(of: bytes[offset + 8..<end])
         {
@@ -35,6 +37,7 @@ enum Resealing {
             output += withUnsafeBytes(of: UInt64(record.count).littleEndian, Array.init) + record
             offset = (end + 7) & ~7
         }
+
         bytes = output + bytes.dropFirst(offset)
     }
 
@@ -46,19 +49,23 @@ enum Resealing {
     /// `Snapshots.swift` describes the format.
     private static func snapshot(_ bytes: inout [UInt8]) {
         guard bytes.count >= SnapshotFormat.headerBytes else { return }
+
         var offset: Int = SnapshotFormat.headerBytes
         var chain: UInt32 = checksum(bytes[..<(offset - 4)])
         var contents: UInt32 = 0
         store(chain, at: offset - 4, in: &bytes)
+
         while case let start = offset + SnapshotFormat.frameHeaderBytes, start <= bytes.count,
             case let end = start + number(at: offset + 8, in: bytes), end <= bytes.count
         {
             let isLast: Bool = bytes[offset] == 3 && end - start == 32
             if isLast { store(contents, at: start + 24, in: &bytes) }
             contents = checksum(bytes[start..<end], continuing: contents)
+
             store(checksum(bytes[start..<end]), at: offset + 16, in: &bytes)
             chain = checksum(bytes[offset..<offset + 20], continuing: chain)
             store(chain, at: offset + 20, in: &bytes)
+
             if isLast { return }
             offset = end
         }

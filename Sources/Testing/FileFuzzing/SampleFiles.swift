@@ -71,6 +71,7 @@ struct SampleFiles: Sendable {
                 term: Term(2), index: LogIndex(index), kind: payload == change ? .configurationChangeV2 : .normal,
                 payload: payload)
         }
+
         for directory in [Self.snapDirectory, Self.logDirectory] { try etcd.createDirectory(directory) }
         try EtcdDirectory.write(
             state, entries: entries,
@@ -107,12 +108,14 @@ struct SampleFiles: Sendable {
             let member: ClusterMember = ClusterMember(id: id, name: name, peerURLs: ["http://" + name])
             store.setMeta(MetaKeys.member(id), MemberCodec.encode(member))
         }
+
         let state: StateMachine = try StateMachine(store: store, lessor: Lessor(), identity: identity)
         for (index, request) in zip(UInt64(1)..., stored) {
             let applied: Applied = try state.apply(
                 index: LogIndex(index), term: Term(1), payload: try payload(request), now: 0)
             if case .refused(let reason) = applied.outcome { invariantFailed("\(request.method): \(reason)") }
         }
+
         while let batch = store.nextBatch(maxBytes: 1 << 20) {
             try backend.commit(batch)
             store.persisted(batch)

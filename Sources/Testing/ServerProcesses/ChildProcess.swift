@@ -31,12 +31,14 @@ package final class ChildProcess: Sendable {
         } else if let errors {
             posix_spawn_file_actions_addopen(&actions, 2, errors, O_WRONLY | O_CREAT | O_APPEND, 0o600)
         }
-        // Otherwise the child would keep a file open that another thread is writing at this moment.
-        // Swift's Glibc does not declare this function.
+
+        // The child closes all other descriptors. Otherwise it would keep a file open that another thread is writing at
+        // this moment. Swift's Glibc does not declare the function for this.
         typealias CloseFrom = @convention(c) (UnsafeMutablePointer<posix_spawn_file_actions_t>, Int32) -> Int32
         if let closeFrom = dlsym(nil, "posix_spawn_file_actions_addclosefrom_np") {
             _ = unsafeBitCast(closeFrom, to: CloseFrom.self)(&actions, 3)
         }
+
         // The calling thread may block signals that the child needs.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
@@ -53,6 +55,7 @@ package final class ChildProcess: Sendable {
             flags |= POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF
         }
         posix_spawnattr_setflags(&attributes, Int16(flags))
+
         let variables = ProcessInfo.processInfo.environment
             .filter { !$0.key.hasPrefix("ETCD") }
             .merging(["SWIFT_BACKTRACE": "enable=no"]) { $1 }
@@ -60,6 +63,7 @@ package final class ChildProcess: Sendable {
         let argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
         let envp: [UnsafeMutablePointer<CChar>?] = variables.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for pointer in argv + envp { free(pointer) } }
+
         // The guardian starts before the child, so that it can watch the child from the beginning.
         let guardian = Guardian.shared
         var pid: pid_t = 0
@@ -69,6 +73,7 @@ package final class ChildProcess: Sendable {
                 "cannot start \(arguments[0]): \(String(cString: strerror(result)))",
                 isMissingProgram: result == ENOENT && !arguments[0].utf8.contains(UInt8(ascii: "/")))
         }
+
         self.pid = pid
         hasGroup = Mutex(hasOwnGroup)
         guardian.watch(pid)
@@ -80,6 +85,7 @@ package final class ChildProcess: Sendable {
             kill(-pid, SIGKILL)
             Guardian.shared.forget(-pid)
         }
+
         if exitStatus == nil {
             kill(pid, SIGKILL)
             var raw: Int32 = 0
@@ -92,6 +98,7 @@ package final class ChildProcess: Sendable {
     package var exitStatus: Int32? {
         status.withLock { status in
             if let status { return status }
+
             var raw: Int32 = 0
             guard waitpid(pid, &raw, WNOHANG) == pid else { return nil }
             Guardian.shared.forget(pid)
@@ -107,7 +114,7 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    /// Blocks the thread until the process ends, and returns `exitStatus`.
+    /// Blocks the thread until the process exits, and returns `exitStatus`.
     package func waitBlocking() -> Int32 {
         while true {
             if let exitStatus { return exitStatus }
@@ -115,7 +122,7 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    /// Waits for the end of the process. Returns nil when it still runs after `limit`.
+    /// Waits until the process exits. Returns nil if it still runs after `limit`.
     package func wait(atMost limit: Duration) async -> Int32? {
         let deadline = ContinuousClock.now + limit
         var pause = Duration.microseconds(500)
@@ -138,7 +145,8 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    /// `kill` also finds zombies, which stay forever in a container without an init process. Source: proc_pid_stat(5).
+    /// Returns whether a process of the group still runs. `kill` cannot tell, because it also finds zombies, which stay
+    /// forever in a container without an init process. Source: proc_pid_stat(5).
     private static func hasLiveMember(group: pid_t) -> Bool {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
         return names.compactMap { pid_t($0) }.filter { getpgid($0) == group }.contains { member in

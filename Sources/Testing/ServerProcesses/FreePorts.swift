@@ -29,6 +29,7 @@ package enum FreePorts {
         for start in stride(from: range.lowerBound, to: range.upperBound, by: blockSize).shuffled() {
             let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
             guard descriptor >= 0 else { break }
+
             // Uses an abstract socket name. Like a port, the name belongs to the network namespace and is released when
             // the socket closes.
             var address = sockaddr_un()
@@ -36,12 +37,14 @@ package enum FreePorts {
             let name = Array("\0martlet-ports-\(start)".utf8)
             withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
             let size = socklen_t(MemoryLayout<sa_family_t>.size + name.count)
+
             let isOurs = withUnsafePointer(to: &address) { pointer in
                 pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(descriptor, $0, size) == 0 }
             }
             if isOurs { return start..<start + blockSize }
             close(descriptor)
         }
+
         throw ProcessFailure("no free port between \(range.lowerBound) and \(range.upperBound)")
     }
 
@@ -49,10 +52,12 @@ package enum FreePorts {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
+
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = UInt16(port).bigEndian
         address.sin_addr.s_addr = UInt32(INADDR_LOOPBACK).bigEndian
+
         return withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0

@@ -8,8 +8,9 @@ package final class Guardian: Sendable {
     /// glibc's POSIX_SPAWN_SETSID, which Swift does not import.
     private static let newSession: Int16 = 0x80
 
-    /// Reads lines: `p PID` and `m FOLDER` add a process and a file system, `-p PID` and `-m FOLDER` remove them. File
-    /// systems are thawed first, because a process cannot end while it waits for a frozen one.
+    /// The script reads lines: `p PID` and `m DIRECTORY` add a process and a file system, and `-p PID` and `-m
+    /// DIRECTORY` remove them. File systems are thawed first, because a process cannot exit while it waits for a frozen
+    /// one.
     private static let script = """
         n='
         '; p=$n; m=$n; PATH=/usr/sbin:/sbin:$PATH
@@ -33,13 +34,16 @@ package final class Guardian: Sendable {
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         let made = socketpair(AF_UNIX, kind, 0, &ends)
         guard made == 0 else { fatalError("no pair of sockets: \(String(cString: strerror(errno)))") }
+
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         posix_spawn_file_actions_adddup2(&actions, ends[0], 0)
+
         // In a session of its own, the shell survives an interrupt from the terminal.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         posix_spawnattr_setflags(&attributes, Self.newSession)
+
         var pid: pid_t = 0
         let words: [String] = ["/bin/sh", "-c", Self.script]
         let argv: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
@@ -48,11 +52,12 @@ package final class Guardian: Sendable {
         posix_spawn_file_actions_destroy(&actions)
         posix_spawnattr_destroy(&attributes)
         guard result == 0 else { fatalError("cannot start a shell: \(String(cString: strerror(result)))") }
+
         close(ends[0])
         descriptor = ends[1]
     }
 
-    /// Closes the pipe. The shell then ends everything that is still watched.
+    /// Closes the pipe. The shell then kills or unmounts everything that is still watched.
     deinit { close(descriptor) }
 
     /// A negative `pid` stands for a process group.

@@ -92,7 +92,7 @@ package final class ServerProcess: Sendable {
     /// Prepares a member; `launch` or `start` runs it.
     package init(_ settings: Settings) { box = Mutex(settings) }
 
-    /// The command line and directorys. A change takes effect at the next launch.
+    /// The command line and the directories. A change takes effect at the next launch.
     package var settings: Settings {
         get { box.withLock { $0 } }
         set { box.withLock { $0 = newValue } }
@@ -120,6 +120,7 @@ package final class ServerProcess: Sendable {
         do {
             try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
         } catch { throw ProcessFailure("cannot create \(settings.folder): \(error)") }
+
         let process = try ChildProcess(
             settings.arguments, output: logPath, errors: logPath, hasOwnGroup: settings.hasOwnGroup)
         child.withLock { $0 = process }
@@ -131,7 +132,7 @@ package final class ServerProcess: Sendable {
         try await waitUntilServing(within: limit)
     }
 
-    /// Waits until the server serves a linearizable read. Throws when the process ends first.
+    /// Waits until the server serves a linearizable read. Throws if the process exits first.
     package func waitUntilServing(within limit: Duration = .seconds(120)) async throws(ProcessFailure) {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {
@@ -140,6 +141,7 @@ package final class ServerProcess: Sendable {
             if await servesRead() { return }
             try? await Task.sleep(for: .milliseconds(10))
         }
+
         throw ProcessFailure("the server did not serve within \(limit)\n\(logTail)")
     }
 
@@ -156,6 +158,7 @@ package final class ServerProcess: Sendable {
     package func client(timeout: TimeAmount) -> EtcdClient {
         let settings = settings
         guard let endpoint = Endpoint(settings.clientURL) else { preconditionFailure("no endpoint") }
+
         var configuration = EtcdClient.Configuration(endpoints: [endpoint])
         configuration.tls = settings.tls
         configuration.requestTimeout = timeout

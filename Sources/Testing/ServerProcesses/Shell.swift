@@ -3,7 +3,7 @@ import Glibc
 import MartletIOInterfaces
 import MartletSystemIO
 
-/// Runs a command to its end.
+/// Runs a command until it exits, and collects its output.
 package enum Shell {
     package struct Result: Sendable {
         package var exitStatus: Int32
@@ -11,21 +11,24 @@ package enum Shell {
         package var errors: String
     }
 
-    /// Runs a command with `input` as its standard input. Throws when it does not end in time.
+    /// Runs a command with `input` as its standard input. Throws if it does not exit in time.
     package static func run(
         _ arguments: [String], environment: [String: String] = [:], input: String = "",
         atMost limit: Duration = .seconds(60)
     ) async throws -> Result {
         let directory = try TemporaryDirectory("command")
         try input.write(toFile: directory.path("in"), atomically: false, encoding: .utf8)
+
         let child = try ChildProcess(
             arguments, environment: environment, input: directory.path("in"), output: directory.path("out"),
             errors: directory.path("err"))
+
         guard let status = await child.wait(atMost: limit) else {
             child.signal(SIGKILL)
             _ = await child.wait(atMost: .seconds(60))
             throw ProcessFailure("\(arguments.joined(separator: " ")) did not exit within \(limit)")
         }
+
         return Result(
             exitStatus: status, output: read(directory.path("out")), errors: read(directory.path("err")))
     }

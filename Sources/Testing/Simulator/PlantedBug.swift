@@ -1,15 +1,16 @@
-/// A planted bug, to prove that a checker finds it. Production's code knows none of them: the simulator changes what goes
-/// into a member's turns and what comes out of them (`MemberDriver+Bugs.swift`), its requests, its network or its backend.
+/// A planted bug, to prove that a checker finds it. Production's code knows none of them: the simulator changes what
+/// goes into a member's turns and what comes out of them (`MemberDriver+Bugs.swift`), its requests, its network or its
+/// backend.
 package enum PlantedBug: String, CaseIterable, Sendable {
     /// The log reports a batch as durable as soon as it has received it, and writes it later.
     case skipSync = "skip-fsync"
     /// A vote is sent before it is on disk.
     case voteBeforeSync = "vote-before-fsync"
-    /// A leader answers linearizable reads without asking a quorum.
+    /// A leader serves linearizable reads without asking a quorum.
     case readWithoutQuorum = "read-without-quorum"
-    /// A linearizable read is answered when its read index is known, but not yet applied.
+    /// A linearizable read is served when its read index is known, but not yet applied.
     case readBeforeApply = "read-before-apply"
-    /// A follower answers linearizable reads from its own state.
+    /// A follower serves linearizable reads from its own state.
     case staleRead = "stale-follower-read"
     /// Watch events come without their previous values.
     case dropPrevious = "drop-prev-kv"
@@ -17,7 +18,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case loseEvents = "lose-watch-events"
     /// A response with events is sent twice.
     case repeatEvents = "repeat-watch-events"
-    /// A progress request is answered with the store's revision, even if events are still on their way to the watchers.
+    /// A progress response has the store's revision, even if events are still on their way to the watchers.
     case earlyProgress = "early-progress"
     /// The applied index is stored one commit too late.
     case lateAppliedIndex = "late-applied-index"
@@ -31,11 +32,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case doubleProposal = "double-proposal"
     /// A forwarded proposal that the network has lost is not sent again.
     case forgetForwarded = "forget-forwarded"
-    /// A leader answers keep-alives from its own state, without proof that it still leads.
+    /// A leader serves keep-alives from its own state, without proof that it still leads.
     case earlyRenewal = "early-renewal"
-    /// A request that timed out is answered as if it had no effect.
+    /// A request that timed out gets an error which promises that it had no effect.
     case timeoutAsRefusal = "timeout-as-refusal"
-    /// A linearizable read is answered without a read index.
+    /// A linearizable read is served without a read index.
     case readWithoutIndex = "read-without-index"
     /// A membership change is sent again after the connection to the leader broke.
     case repeatChange = "repeat-change"
@@ -95,21 +96,21 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case acceptBlindly = "accept-blindly"
     /// Every candidate claims to be one of two voters.
     case vouchAlways = "vouch-always"
-    /// An empty sole founder does not listen for callers.
+    /// An empty member whose flags name only itself bootstraps a cluster without listening for its former peers.
     case foundUnasked = "found-unasked"
-    /// A member that has founded by mistake goes on when its cluster calls.
+    /// A member that has bootstrapped a cluster by mistake keeps running when its real cluster connects.
     case keepBootstrap = "keep-founding"
-    /// A member that has founded a cluster stops for any caller that knows its address.
+    /// A member that has bootstrapped a cluster stops for any peer that knows its address, even one without a leader.
     case believeStranger = "believe-stranger"
     /// An empty member of two takes the data of a partner that has restarted.
     case trustStalePartner = "trust-stale-partner"
-    /// A member does not ask who is at its address.
+    /// A starting member does not check whether another process already runs at its address.
     case trustClone = "trust-clone"
-    /// `--force-new-cluster` is carried out at every start.
+    /// `--force-new-cluster` takes effect at every start.
     case forceAgain = "force-again"
-    /// A store that came from another member is a witness for that member.
+    /// A store that was copied from another member counts as independent evidence that this member's state is right.
     case trustCopies = "trust-copies"
-    /// A change of the members counts on a member that recovers.
+    /// The quorum check of a membership change counts a recovering member as healthy.
     case trustAbsent = "trust-absent"
 
     /// The mishap in which the bug does harm.

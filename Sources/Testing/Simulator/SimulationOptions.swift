@@ -90,7 +90,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var comparesAtStart = false
     /// The members have keys, and a new one needs a token.
     var hasTokens = false
-    /// The last founder is a store-only member.
+    /// The last initial member is a store-only member.
     var hasStoreOnly = false
 
     // The phases after the first convergence.
@@ -120,9 +120,11 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         self.seed = seed
         self.bug = bug
         stepsMax = steps
+
         var random = PRNG(seed: seed &* 0x9e37_79b9 &+ 1)
         memberCount = members ?? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5][random.next(in: 0..<10)]
         spareCount = 0
+
         drawNetwork(&random)
         drawDisk(&random)
         drawFaults(&random)
@@ -133,6 +135,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         stallsReads = random.chance(oneIn: 2) && bug == nil
         hasStoreOnly = random.chance(oneIn: 3) && bug == nil && memberCount >= 3
         sparesFlash = random.chance(oneIn: 2) && bug == nil
+
         if let bug { adapt(to: bug) }
         resolveConflicts()
     }
@@ -146,24 +149,35 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
         }
         if memberCount < 3 || !repairs { wipes = false }
-        // Only the operator changes the members, if a state can be wrong or a member must be known to all.
+
+        // Random membership changes are left out if the operator replaces damaged members, if a state can be wrong, or
+        // if a wiped member must be known to all others.
         if hasDamage { (changesMembers, spareCount) = (changesMembers && repairs && !alters && !wipes, 2) }
+
         // An altered entry must change the state, which a denied write does not. The difference must be noticed while
         // clients still write.
         if alters { (changesUsers, hashStride) = (false, min(hashStride, 64)) }
         if quotaBytes >= 0 { compacts = true }
+
         // Writes must not be refused for lack of space, and a member must be able to read its disk.
         if memberCount < 3 || quotaBytes >= 0 || flipsRecordBits { restoresDisks = false }
         if restoresDisks || quotaBytes >= 0 || flipsRecordBits { mishap = nil }
+
         if mishap == .hastyRemoval { checksChangesStrictly = true }
         if mishap == .lostKey { (hasTokens, changesMembers, repairs) = (true, false, true) }
-        // The operator of the first phases adds members without keys.
+
+        // Members that are added in the safety phase have no keys, so such a run cannot use tokens.
         if changesMembers || hasDamage && !repairs { hasTokens = false }
+
         if mishap == .lostKey { (spareCount, leaderFailure, slowSyncNanoseconds) = (max(spareCount, 1), nil, nil) }
-        // A member that is left alone, and then gets one that has not started, may be forced again.
+
+        // The flag may rightly take effect again on a member that has become the only one, and whose new peer has not
+        // started yet.
         if memberCount < 3 || changesMembers { leavesForceOn = false }
+
         // These phases need a cluster that survives the loss of its leader.
         if memberCount < 3 || changesMembers || hasDamage { (leaderFailure, slowSyncNanoseconds) = (nil, nil) }
+
         // Without pre-votes, all members with slow disks become candidates, and only luck ends the split vote.
         if !preVote { slowSyncNanoseconds = nil }
     }
@@ -172,6 +186,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         linkNanosecondsMax = [10_000, 20_000_000, 200_000_000, 1_000_000_000][random.next(in: 0..<4)]
         actsLarge = random.chance(oneIn: 2)
         if random.chance(oneIn: 4) { autoCompaction = random.chance(oneIn: 2) ? .periodic(seconds: 2) : .revisions(20) }
+
         checksChangesStrictly = random.chance(oneIn: 3)
         hasSmallInbox = random.chance(oneIn: 6)
         comparesAtStart = random.chance(oneIn: 2)
@@ -182,6 +197,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     private mutating func drawDamage(_ random: inout PRNG) {
         damagesCatalogs = random.chance(oneIn: 3)
         guard random.chance(oneIn: 2) else { return }
+
         flipsLogBits = random.chance(oneIn: 2)
         flipsRecordBits = random.chance(oneIn: 2)
         alters = random.chance(oneIn: 2)
@@ -257,12 +273,16 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// Adds the faults under which the planted bug does harm, and leaves out those that would hide it.
     private mutating func adapt(to bug: PlantedBug) {
         (preVote, crashes, slowsDisks, hasLulls) = (true, true, false, false)
+
         (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
+
         (repairs, wipes, leavesForceOn, mishap) = (false, false, false, bug.mishap)
         (quotaBytes, slowSyncNanoseconds, restoresDisks) = (-1, nil, false)
+
         changesUsers = bug == .stalePermissions || bug == .writeAsCluster
         memberCount = max(memberCount, 3)
         nemesisNanoseconds = min(nemesisNanoseconds, 500_000_000)
+
         switch bug {
         case .skipSync, .forgetVote: losesPower = true
         // The power must fail during the sync of a vote.
@@ -307,12 +327,14 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         driver.rests = true
         if hasSmallInbox { driver.replicaEventsMax = 1 }
         driver.autoCompaction = autoCompaction ?? .off
+
         // The members have little data, so they reserve little room.
         driver.room.commitBytes = 64 << 10
         driver.room.fullCommitBytes = 300
         driver.room.reserveBytes = 4000
         driver.room.removalReserveBytes = 2000
         driver.room.returnBytes = 500
+
         driver.commitDelay = commitDelayNanosecondsMax
         driver.commitNanosecondsMax = 50_000_000
         if flipsRecordBits { driver.scrubPeriod = Duration.second }
@@ -325,14 +347,17 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         var words = ["members \(memberCount)", "steps \(stepsMax)"]
         if spareCount > 0 { words.append("spares \(spareCount)") }
         if let bug { words.append("bug \(bug.rawValue)") }
+
         words.append("delay \(network.delayNanosecondsMin / 1000)...\(network.delayNanosecondsMax / 1000) us")
         if network.lossOneIn > 0 { words.append("loss 1/\(network.lossOneIn)") }
         if network.duplicateOneIn > 0 { words.append("doubled 1/\(network.duplicateOneIn)") }
         if network.slowOneIn > 0 { words.append("slow 1/\(network.slowOneIn)") }
+
         words.append("sync \(syncNanosecondsMin / 1000)...\(syncNanosecondsMax / 1000) us")
         if stallOneIn > 0 { words.append("stalls 1/\(stallOneIn)") }
         words.append("commits within \(commitDelayNanosecondsMax / 1_000_000) ms")
         words.append("segments \(segmentBytes) retained \(retainedBytes) tail \(tailBytesMax) marks \(markBytesMin)")
+
         words.append("fault every \(nemesisNanoseconds / 1_000_000) ms")
         let switches: [(Bool, String)] = [
             (network.reorders, "reorders"), (!preVote, "no pre-vote"), (failsOperations, "failing disks"),
@@ -350,6 +375,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (sparesFlash, "padded log"),
         ]
         words += switches.filter(\.0).map(\.1)
+
         if let mishap { words.append("mishap \(mishap)") }
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }
         words.append("hashes every \(hashStride)")
@@ -358,6 +384,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         if driftPermille > 0 { words.append("drift \(driftPermille)/1000") }
         if usesLeases, checkpointSeconds > 0 { words.append("lease checkpoints every \(checkpointSeconds) s") }
         words.append("clients \(clientCount) watchers \(watcherCount) keys \(keyCount) values \(valueBytesMax)")
+
         return words.joined(separator: ", ")
     }
 }

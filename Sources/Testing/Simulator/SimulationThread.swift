@@ -11,6 +11,7 @@ package enum SimulationThread {
         let job = Job(Simulation(options, print: print))
         guard let slot = TrapTable.take() else { return job.simulation.run() }
         job.slot = slot
+
         var thread = pthread_t()
         let context = Unmanaged.passRetained(job).toOpaque()
         let code = pthread_create(
@@ -27,12 +28,14 @@ package enum SimulationThread {
             }, context)
         invariant(code == 0, "no thread for a simulation")
         pthread_detach(thread)
+
         while sem_wait(TrapTable.slots[slot].done) != 0 {}
         if let report = job.report {
             TrapTable.giveBack(slot)
             Unmanaged<Job>.fromOpaque(context).release()
             return report
         }
+
         // The stopped thread still owns its memory: it can be read, but must not be freed.
         TrapTable.giveBack(slot)
         return job.simulation.report(
@@ -42,7 +45,7 @@ package enum SimulationThread {
     private final class Job {
         let simulation: Simulation
         var slot = 0
-        // Written by the thread before it posts, read after.
+        // The simulation's thread writes the report before it posts the semaphore, and the caller reads it afterwards.
         nonisolated(unsafe) var report: SimulationReport?
 
         init(_ simulation: Simulation) { self.simulation = simulation }
@@ -97,6 +100,7 @@ private enum TrapTable {
         pthread_mutex_lock(lock)
         defer { pthread_mutex_unlock(lock) }
         guard !isInstalled else { return }
+
         isInstalled = true
         _ = slots
         for signal in [SIGILL, SIGTRAP, SIGABRT] {

@@ -1,4 +1,4 @@
-/// Remembers what a model has said. One state of a member is part of many states of the system, and the member's code
+/// Caches the transitions of a model. One state of a member is part of many states of the system, and the member's code
 /// has to run only once for each pair of such a state and an event.
 final class TransitionTable {
     private let model: any SearchModel

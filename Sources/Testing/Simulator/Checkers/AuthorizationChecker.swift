@@ -2,9 +2,10 @@ import MartletAuth
 import MartletPrimitives
 import MartletStateMachine
 
-/// Checks that a user reads and writes exactly what the user's roles allow in the state that gives the answer.
+/// Checks that a user reads and writes exactly what the user's roles allow in the state that serves the request.
 enum AuthorizationChecker {
-    /// Checks the answer to an entry against the model's.
+    /// Checks that the response to an entry has the same authorization error as the model's response, or that neither
+    /// has one.
     static func check(_ given: Response, expected: Response, to request: Request, at index: LogIndex) throws(Violation)
     {
         guard given.authError != expected.authError else { return }
@@ -23,9 +24,11 @@ enum AuthorizationChecker {
         guard applied >= floor else {
             throw complaint("a read is judged at entry \(applied.rawValue) after \(floor.rawValue) was acknowledged")
         }
+
         let access = history[applied]?.access ?? AccessModel()
         let expected = access.refusal([(.read, range)], Caller(name: user, revision: access.revision))
         guard refusal != expected.map({ RequestError.auth($0) }) else { return }
+
         let decision = refusal.map { "refused with \($0)" } ?? "allowed"
         throw complaint("a read of \(range) by \(user) at entry \(applied.rawValue) is \(decision), against its roles")
     }

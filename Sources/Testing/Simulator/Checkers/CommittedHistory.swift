@@ -17,14 +17,14 @@ package struct Violation: Error, CustomStringConvertible, Sendable {
 }
 
 /// Checks state machine safety: all members apply the same entries in the same order. Each proposal is applied at most
-/// once, and never after it was refused. Every answer equals the model's answer. The other checkers use the resulting
-/// sequence of entries. Source: the Raft paper, figure 3.
+/// once, and never after it was refused. Every response equals the model's response. The other checkers use the
+/// resulting sequence of entries. Source: the Raft paper, figure 3.
 package final class CommittedHistory {
     package struct Item {
         package let term: Term
         package let payload: Bytes
         package let kind: EntryKind
-        /// The right answer to the entry's request.
+        /// The right response to the entry's request.
         package let answer: Response
         /// The store's revision after the entry.
         package let revision: Int64
@@ -44,7 +44,7 @@ package final class CommittedHistory {
         var isRefused = false
     }
 
-    /// The index at which the founding members start. All entries come after it.
+    /// The index at which the initial members start. All entries come after it.
     package let foundation: LogIndex
     package private(set) var model: KeyValueModel
     private(set) var access = AccessModel()
@@ -101,6 +101,7 @@ package final class CommittedHistory {
     ) throws(Violation) -> Bool {
         let isNew = entry.index == lastIndex.advanced(by: 1)
         if isNew { try append(entry, id: id, seenTerm: seenTerm) }
+
         guard let item = self[entry.index] else {
             throw complaint("entry \(entry.index.rawValue) is applied after \(lastIndex.rawValue)")
         }
@@ -109,6 +110,7 @@ package final class CommittedHistory {
                 "entry \(entry.index.rawValue) of term \(entry.term.rawValue) is applied where another member has "
                     + "applied one of term \(item.term.rawValue)")
         }
+
         guard checksResponse, let request = proposed[id]?.request, entry.kind == .normal, !entry.payload.isEmpty else {
             return isNew
         }
@@ -120,6 +122,7 @@ package final class CommittedHistory {
             throw complaint(
                 "entry \(entry.index.rawValue), \(request), returned \(given) instead of \(item.answer)")
         }
+
         return isNew
     }
 
@@ -138,11 +141,13 @@ package final class CommittedHistory {
             if known.isRefused {
                 throw complaint("request \(id) was refused, but is applied at \(entry.index.rawValue)")
             }
+
             proposed[id]?.index = entry.index
             var refusal = access.refusal(of: known.request, by: known.caller, keys: model)
             if refusal == nil, case .access(let change) = known.request { refusal = access.apply(change) }
             answer = refusal.map { Response(.refused(.auth($0)), revision: 0) } ?? model.apply(known.request)
         }
+
         items.append(
             Item(
                 term: entry.term, payload: entry.payload, kind: entry.kind, answer: answer, revision: model.revision,

@@ -35,7 +35,7 @@ package struct ConsistencyChecker {
         }
     }
 
-    /// Called when a member answers a client from its store.
+    /// Called when a member responds to a client from its store.
     ///
     /// - Parameter isNamed: true if the member has applied an alarm CORRUPT that names it.
     package func served(_ member: MemberID, isNamed: Bool) throws(Violation) {

@@ -35,7 +35,7 @@ package struct DurabilityChecker {
 
     package init() {}
 
-    /// The highest index whose answer a client has received.
+    /// The highest index whose response a client has received.
     package var lastAcknowledged: LogIndex { acknowledged }
 
     /// Called when a member's disk begins to write entries from `index` on.
@@ -47,11 +47,13 @@ package struct DurabilityChecker {
     /// Called when a member's disk has synced entries, which may replace others.
     package mutating func synced(_ member: MemberID, _ entries: [Entry]) {
         guard let first = entries.first else { return }
+
         var disk = disks[member] ?? Disk()
         if first.index <= disk.base || first.index > disk.last.advanced(by: 1) {
             disk.base = first.index.advanced(by: -1)
             disk.terms = []
         }
+
         disk.terms.removeSubrange(Int(first.index.rawValue - disk.base.rawValue - 1)...)
         disk.terms += entries.map(\.term)
         disk.attemptedFrom = nil
@@ -65,7 +67,7 @@ package struct DurabilityChecker {
         disks[member, default: Disk()].attemptedFrom = nil
     }
 
-    /// A member has lost its log, and knows it or will be told.
+    /// Called when a member has lost its log, whether or not the member knows of the loss yet.
     mutating func forgot(_ member: MemberID) {
         if let disk = disks.removeValue(forKey: member) { lostDisks[member, default: []].append(disk) }
     }
@@ -91,7 +93,8 @@ package struct DurabilityChecker {
     ///
     /// - Parameters:
     ///   - configurations: the configurations that may have been in force when the entry was committed.
-    ///   - counts: false for a member that recovers. One of two counts all the same, because the other has the entry too.
+    ///   - counts: false for a member that recovers. One of two counts all the same, because the other has the entry
+    ///     too.
     package func committed(
         _ entry: Entry, _ configurations: [ConfigurationState], counts: (MemberID) -> Bool = { _ in true }
     ) throws(Violation) {
@@ -106,11 +109,12 @@ package struct DurabilityChecker {
             }
             if isDurable { return }
         }
+
         throw complaint(
             "entry \(entry.index.rawValue) of term \(entry.term.rawValue) is applied, but not on a quorum's disks")
     }
 
-    /// A client received the answer of the request at `index`.
+    /// Called when a client receives the response to the request at `index`.
     package mutating func acknowledged(_ index: LogIndex) { acknowledged = max(acknowledged, index) }
 
     /// Checks the state that a member has read from its disk at its start.
@@ -119,6 +123,7 @@ package struct DurabilityChecker {
         logTerm: (LogIndex) -> Term?
     ) throws(Violation) {
         guard var disk = disks[member] else { return }
+
         if term < disk.promisedTerm {
             throw complaint(
                 "member \(member.rawValue) promised term \(disk.promisedTerm.rawValue) and starts with \(term.rawValue)"
@@ -129,6 +134,8 @@ package struct DurabilityChecker {
                 "member \(member.rawValue) voted for \(disk.vote.rawValue) in term \(term.rawValue) and forgot it"
             )
         }
+
+        // Every synced entry must still be in the log, unless an interrupted write was about to replace it.
         var index = max(disk.base.advanced(by: 1), firstIndex)
         while index <= disk.last {
             let synced = disk.terms[Int(index.rawValue - disk.base.rawValue) - 1]
@@ -143,12 +150,14 @@ package struct DurabilityChecker {
             }
             index = index.advanced(by: 1)
         }
+
         disk.attemptedFrom = nil
         // Entries that were not synced may survive, too. They are durable from now on.
         while index <= lastIndex, let term = logTerm(index) {
             if index > disk.last { disk.terms.append(term) }
             index = index.advanced(by: 1)
         }
+
         disks[member] = disk
     }
 

@@ -5,6 +5,7 @@ package import MartletPrimitives
 /// thesis, section 9.6.
 package struct ElectionChecker {
     private var leaders: [Term: MemberID] = [:]
+    /// The members that no message can reach, each with the term that it must keep.
     private var lonely: [MemberID: Term] = [:]
     /// Number of elected leaders.
     package private(set) var elections = 0
@@ -19,6 +20,7 @@ package struct ElectionChecker {
                 "the isolated member \(member.rawValue) raised its term from \(start.rawValue) to \(term.rawValue)"
             )
         }
+
         guard isLeader else { return false }
         if let known = leaders[term] {
             guard known == member else {
@@ -27,6 +29,7 @@ package struct ElectionChecker {
             }
             return false
         }
+
         leaders[term] = member
         elections += 1
         return true

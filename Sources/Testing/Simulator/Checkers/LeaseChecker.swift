@@ -5,6 +5,7 @@ package struct LeaseChecker {
     private struct Promise {
         /// The earliest time at which the lease may expire, nanoseconds of simulated time.
         var until: UInt64
+        /// The value of `jumpedNanoseconds` when the client sent the renewal.
         var jumped: UInt64
         var ttl: UInt64
     }
@@ -35,7 +36,7 @@ package struct LeaseChecker {
     /// Called when a revocation is acknowledged.
     package mutating func revocationAcknowledged(_ id: Int64, now: UInt64) { revocations[id] = now }
 
-    /// Checks an answer that shows the lease alive. The client sent its request at `asked`.
+    /// Checks a response that shows the lease alive. The client sent its request at `asked`.
     package func checkAlive(_ id: Int64, asked: UInt64) throws(Violation) {
         guard let revoked = revocations[id], revoked <= asked else { return }
         throw Violation("leases", "lease \(id) is alive after its revocation was acknowledged")
@@ -45,6 +46,7 @@ package struct LeaseChecker {
     package mutating func expired(_ id: Int64, now: UInt64) throws(Violation) {
         expired += 1
         guard let promise = promises.removeValue(forKey: id) else { return }
+
         let slack = (jumpedNanoseconds - promise.jumped) + promise.ttl * driftPermille / 1000
         guard now + slack >= promise.until else {
             throw Violation(

@@ -1,18 +1,19 @@
 package import MartletPrimitives
 
 /// Checks linearizability, including transactions over several keys. The log gives the order in which requests took
-/// effect. The checker proves that this order agrees with real time, and that each answer fits the request's place in
-/// the order. A request with an unknown result may take effect at any later time, or never.
+/// effect. The checker proves that this order agrees with real time, and that each response fits the request's position
+/// in the order. A request with an unknown result may take effect at any later time, or never.
 package struct LinearizabilityChecker {
+    /// The newest index and revision that any client had seen when a request was sent.
     private struct Pending {
         var floorIndex: LogIndex
         var floorRevision: Int64
     }
 
     private var pending: [UInt64: Pending] = [:]
-    /// The highest log index of an answered request. Requests that are sent from now on must take effect after it.
+    /// The highest log index of an acknowledged request. Requests that are sent from now on must take effect after it.
     package private(set) var floorIndex = LogIndex.zero
-    /// The newest revision in any linearizable answer.
+    /// The newest revision in any linearizable response.
     package private(set) var floorRevision: Int64 = 1
 
     package init() {}
@@ -25,17 +26,19 @@ package struct LinearizabilityChecker {
     /// Called when a client stops waiting for a request, or when the request is refused.
     package mutating func abandon(_ id: UInt64) { pending[id] = nil }
 
-    /// Checks the answer to a request that went through the log.
+    /// Checks the response to a request that went through the log.
     package mutating func complete(_ id: UInt64, _ answer: Response, in history: CommittedHistory) throws(Violation) {
         guard let asked = pending.removeValue(forKey: id) else { throw complaint("request \(id) gets two responses") }
         guard let index = history.index(ofRequest: id), let item = history[index] else {
             throw complaint("request \(id) has a response, but has not taken effect")
         }
+
         guard index > asked.floorIndex else {
             throw complaint(
                 "request \(id) took effect at \(index.rawValue), before entry \(asked.floorIndex.rawValue), which was "
                     + "acknowledged before the request began")
         }
+
         guard item.answer == answer else {
             throw complaint("request \(id) returned \(answer) instead of \(item.answer)")
         }
@@ -43,16 +46,17 @@ package struct LinearizabilityChecker {
             throw complaint(
                 "the response to request \(id) has revision \(answer.revision) after \(asked.floorRevision)")
         }
+
         floorIndex = max(floorIndex, index)
         // This is the revision in the header, not the store's newest one.
         floorRevision = max(floorRevision, answer.revision)
     }
 
-    /// Checks the answer to a linearizable read.
+    /// Checks the response to a linearizable read.
     ///
     /// - Parameters:
     ///   - at: the requested revision; 0 for the newest.
-    ///   - revision: the revision in the answer's header.
+    ///   - revision: the revision in the response's header.
     package mutating func completeRead(
         _ id: UInt64, _ range: KeyRange, at: Int64, rows: [Record], revision: Int64, in history: CommittedHistory
     ) throws(Violation) {
@@ -60,11 +64,12 @@ package struct LinearizabilityChecker {
         guard revision >= asked.floorRevision else {
             throw complaint("read \(id) sees revision \(revision) after a response with \(asked.floorRevision)")
         }
+
         try Self.check(range, at: at, rows: rows, revision: revision, in: history)
         floorRevision = max(floorRevision, revision)
     }
 
-    /// Checks the answer to a serializable read. It may show an old state, but only one that existed.
+    /// Checks the response to a serializable read. It may show an old state, but only one that existed.
     package static func check(
         _ range: KeyRange, at: Int64, rows: [Record], revision: Int64, in history: CommittedHistory
     ) throws(Violation) {
@@ -72,6 +77,7 @@ package struct LinearizabilityChecker {
             throw complaint(
                 "a read sees revision \(revision), but no member has applied more than \(history.model.revision)")
         }
+
         let expected = history.model.records(range, at: at > 0 ? at : revision)
         guard rows == expected else {
             throw complaint("a read of \(range) at \(at > 0 ? at : revision) returns \(rows) instead of \(expected)")
@@ -83,6 +89,7 @@ package struct LinearizabilityChecker {
         _ id: UInt64, at: Int64, isCompacted: Bool, in history: CommittedHistory
     ) throws(Violation) {
         guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) gets two responses") }
+
         if isCompacted {
             guard at < history.model.compactRevision else {
                 throw complaint("a read at \(at) is refused as compacted, but there was no such compaction")

@@ -27,6 +27,7 @@ package enum LogMatchingChecker {
         let first = max(a.firstIndex, b.firstIndex)
         var index = min(a.lastIndex, b.lastIndex)
         var mustMatch = false
+
         while index >= first, index > .zero {
             let isSame = a.term(at: index) == b.term(at: index)
             let isCommitted = index <= a.commit && index <= b.commit
@@ -36,6 +37,7 @@ package enum LogMatchingChecker {
                     "members \(a.member.rawValue) and \(b.member.rawValue) differ at \(index.rawValue), "
                         + (isCommitted ? "which both have committed" : "but have a later entry in common"))
             }
+
             mustMatch = mustMatch || isSame
             index = index.advanced(by: -1)
         }

@@ -7,23 +7,29 @@ struct RecoveryChecker {
     private struct Loss {
         /// The last entry of each term at the time of the loss.
         let ends: [Term: LogIndex]
+        /// True once the member may count for a quorum again.
         var counts = false
+        /// True once the member may vote again.
         var votes = false
 
+        /// Returns whether the entry was appended after the loss.
         func isNew(_ entry: EntryID) -> Bool { entry.index > ends[entry.term] ?? LogIndex(1) }
     }
 
+    /// The last index that the leader of each term has appended.
     private var ends: [Term: LogIndex] = [:]
     private var losses: [MemberID: Loss] = [:]
 
+    /// Called after each turn of a leader, with the last entry of its log.
     mutating func led(through last: EntryID) { ends[last.term] = last.index }
 
+    /// Called when a member has lost its log.
     mutating func forgot(_ member: MemberID) { losses[member] = Loss(ends: ends) }
 
     /// False while the member's new log is part of no quorum.
     func counts(_ member: MemberID) -> Bool { losses[member]?.counts ?? true }
 
-    /// Called when a quorum of members that count has the entry.
+    /// Called when an entry is committed without the help of recovering members.
     mutating func committed(_ entry: EntryID) {
         for (member, loss) in losses where !loss.counts && loss.isNew(entry) { losses[member]?.counts = true }
     }
@@ -33,7 +39,8 @@ struct RecoveryChecker {
         if losses[member]?.isNew(entry) == true { losses[member]?.votes = true }
     }
 
-    /// Wiped members that have met nobody else may vote for each other.
+    /// Checks that a recovering member grants no vote. Two recovering members are exempt, because wiped members that
+    /// have met no other member may vote for each other.
     func sent(_ message: Message) throws(Violation) {
         guard message.type == .voteResponse, !message.reject, losses[message.from]?.votes == false,
             losses[message.to]?.votes != false

@@ -1,9 +1,9 @@
 package import MartletStateMachine
 
 /// Checks the errors that clients receive. A request has no effect after an error that promises this. While there are
-/// no faults, every request is answered within `limit`.
+/// no faults, every request gets a response within `limit`.
 package struct ResponseChecker {
-    /// Time limit for an answer. It is longer than a member's own time limit, even if the member's clock is slow.
+    /// Time limit for a response. It is longer than a member's own time limit, even if the member's clock is slow.
     package static let limit = 12 * Duration.second
 
     /// A membership change that the leader has proposed.
@@ -29,7 +29,7 @@ package struct ResponseChecker {
     }
 
     /// Called when a client stops waiting for a request that it sent at `asked`. Throws if the member had enough time
-    /// to answer.
+    /// to respond.
     ///
     /// - Parameter healthySince: the time when the last fault ended; nil while there may be faults.
     package func gaveUp(

@@ -26,10 +26,12 @@ package struct RevisionChecker {
                 "revisions",
                 "member \(member.rawValue) has revision \(revision), not \(expected), after entry \(applied.rawValue)")
         }
+
         guard compactRevision == history.compactRevision(at: applied) else {
             throw Violation(
                 "revisions", "member \(member.rawValue) is compacted at \(compactRevision) after \(applied.rawValue)")
         }
+
         if let last = lasts[member] {
             guard applied >= last.index, revision >= last.revision, compactRevision >= last.compactRevision else {
                 throw Violation(
@@ -38,6 +40,7 @@ package struct RevisionChecker {
                         + "\(revision) at \(applied.rawValue)")
             }
         }
+
         lasts[member] = Last(index: applied, revision: revision, compactRevision: compactRevision)
     }
 

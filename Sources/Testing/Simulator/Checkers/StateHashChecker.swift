@@ -21,11 +21,13 @@ package struct StateHashChecker {
             seen[applied] = Seen(hash: hash, digest: digest, member: member)
             return
         }
+
         guard known.hash == hash else {
             throw Violation(
                 "state hash",
                 "members \(known.member.rawValue) and \(member.rawValue) differ after entry \(applied.rawValue)")
         }
+
         guard let digest else { return }
         if let other = known.digest, other != digest {
             throw Violation(

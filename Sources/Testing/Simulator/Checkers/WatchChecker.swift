@@ -40,6 +40,7 @@ package struct WatchChecker {
             throw complaint("an event has revision \(last), which no member has applied")
         }
         guard headerRevision >= last else { throw complaint("a header of \(headerRevision) for events of \(last)") }
+
         let expected = history.model.changes(in: range, from: next, through: last)
         guard events.count == expected.count else {
             throw complaint(
@@ -47,6 +48,7 @@ package struct WatchChecker {
                     + "\(events.map { $0.record.modRevision })")
         }
         for (event, change) in zip(events, expected) { try check(event, change, history) }
+
         next = last + 1
         received += events.count
     }
@@ -55,6 +57,7 @@ package struct WatchChecker {
         guard event.record == change.record, event.isDelete == change.isDelete else {
             throw complaint("received \(event.record) instead of \(change.record)")
         }
+
         if !wantsPrevious {
             if event.previous != nil { throw complaint("an unrequested previous value: \(event)") }
         } else if event.previous != change.previous {
@@ -73,11 +76,13 @@ package struct WatchChecker {
         guard revision <= history.model.revision else {
             throw complaint("progress at revision \(revision), which no member has applied")
         }
+
         let missing = history.model.changes(in: range, from: next, through: revision)
         if let first = missing.first {
             throw complaint(
                 "progress at revision \(revision) before the event of revision \(first.record.modRevision)")
         }
+
         next = max(next, revision + 1)
     }
 

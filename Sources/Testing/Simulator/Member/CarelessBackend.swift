@@ -5,9 +5,10 @@ import MartletPrimitives
 /// A backend with the planted bug `late-applied-index`, which stores each commit's applied index with the next one, or
 /// with `forget-failed-commits`.
 final class CarelessBackend: Backend, @unchecked Sendable {
-    // Used by the simulation's thread alone.
+    // Only the simulation's thread uses this state, so it needs no lock.
     private let backend: MemoryBackend
     private let bug: PlantedBug?
+    /// The applied index of the previous commit, which the next commit stores in place of its own.
     private var late: MetaChange?
 
     init(_ backend: MemoryBackend, bug: PlantedBug?) {
@@ -23,6 +24,7 @@ final class CarelessBackend: Backend, @unchecked Sendable {
             if let late { batch.meta[place] = late }
             late = current
         }
+
         do throws(StoreError) { try backend.commit(batch) } catch {
             guard error == .noSpace, bug == .forgetFailedCommits else { throw error }
         }

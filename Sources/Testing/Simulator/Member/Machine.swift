@@ -33,17 +33,17 @@ final class Machine {
     var backend = MemoryBackend()
     var options: MemberOptions
     var flags: MemberFlags
-    /// What production keeps in the file `repair.note`.
+    /// The last known members, which production keeps in the file `repair.note`.
     var note: Membership?
     /// Why the member starts again in the same process.
     var previousRun = StartFacts.PreviousRun.none
-    /// What production keeps in `member/pki`; nil unless the cluster has join tokens.
+    /// The keys that production keeps in `member/pki`; nil unless the cluster has join tokens.
     var keys: MachineKeys?
     var clock: MachineClock
     var random: PRNG
 
     var status = Status.absent
-    /// The number of the current process, from 1.
+    /// The number of the current process, from 1. Events carry it, so that those of an earlier process are ignored.
     var life = 0
     /// True once a process has got through its start.
     var hasStarted = false
@@ -87,6 +87,7 @@ final class Machine {
     var readsHangUntil: UInt64 = 0
     /// True if watchers read the store in later turns.
     var readsLater = false
+    /// The ID after which the next process numbers the requests that it proposes itself.
     var internalIDs: UInt64
     /// True after the member has applied its own removal.
     var isRemoved = false
@@ -122,12 +123,14 @@ final class Machine {
     /// Ends the process. With `losesPower` the disk loses its unsynced data.
     func die(losesPower: Bool) {
         if let driver { internalIDs = driver.internalIDsUsedThrough }
+
         driver = nil
         simulatedWatches = nil
         front = nil
         heldEvents = []
         incomingTransfer = nil
         status = .down
+
         backend.crash()
         fileSystem.clearFaults()
         if losesPower { fileSystem.crash() }
@@ -163,7 +166,7 @@ final class Machine {
         }
     }
 
-    /// Runs the member that the start has opened.
+    /// Creates the process around the parts that a successful start has opened.
     func run(_ core: MemberParts, now: UInt64, _ driverOptions: MemberDriver.Options, bug: PlantedBug?) throws {
         driver = MemberDriver(
             core: core, now: now, firstInternalID: internalIDs, options: driverOptions, bug: bug,
@@ -172,6 +175,7 @@ final class Machine {
             store: core.store, clusterID: core.identity.clusterID, memberID: id, readsLater: readsLater, random: &random
         )
         front = SimulatedRequests(member: id, life: life)
+
         status = .running
         previousRun = .none
         needsRepair = false
@@ -189,6 +193,7 @@ final class Machine {
                 terms.append(term)
                 first = first.advanced(by: -1)
             }
+
             return LogMatchingChecker.Log(
                 member: raft.id, firstIndex: first, lastIndex: raft.lastIndex, commit: raft.commit,
                 terms: terms.reversed())

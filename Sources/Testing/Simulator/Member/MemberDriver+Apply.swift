@@ -12,10 +12,12 @@ extension MemberDriver {
     func applyTurn(_ itemsMax: Int) throws(StoreError) {
         let items = withBug(applyInbox.prefix(itemsMax))
         applyInbox.removeFirst(items.count)
+
         try applier.step(items.map { altered($0) }, now: now, view: applyView, into: &applyActions)
         published = applyActions.published ?? published
         replicaInbox += withBug(applied: applyActions.replicaEvents)
         if options.rests, !applyActions.wakesReplica { silentEvents += applyActions.replicaEvents.count }
+
         try passOn(items)
         output.readable += applyActions.readable
         maintainStore()
@@ -30,11 +32,12 @@ extension MemberDriver {
         return view
     }
 
-    /// Outputs each entry with its answer. Reads the rows that an answer lacks, as a client's event loop does in
+    /// Outputs each entry with its response. Reads the rows that a response lacks, as a client's event loop does in
     /// production.
     private func passOn(_ items: [ApplyItem]) throws(StoreError) {
         let entries = items.flatMap(\.entries)
         invariant(entries.count == applyActions.answers.count, "an entry without a response")
+
         for (entry, answer) in zip(entries, applyActions.answers) {
             let outcome = try answer.outcome.complete { () throws(StoreError) in try core.store.makeReader() }
             let result = Applied(requestID: answer.requestID, outcome: outcome)
@@ -46,6 +49,7 @@ extension MemberDriver {
         let upkeep = withBug(applier.maintainStore(now: now, view: applyView))
         liveBytes = upkeep.countedBytes
         hasMoreToSweep = upkeep.hasMore
+
         for alarm in upkeep.alarms { propose(alarm) }
         if upkeep.wantsCommit { persister.hasten() }
         if upkeep.mustHashCompactions { mustHashCompactions = true }
@@ -118,6 +122,7 @@ extension MemberDriver {
         let state = core.stateMachine.published.withLock { $0 }
         var marks: [MemberID: [StateHashMark]] = [:]
         for member in state.members { marks[member.id] = store(member.id).map(CompactionComparison.marks) ?? [] }
+
         for suspect in compactionComparison.suspects(among: marks, state: state) {
             output.accused.append(suspect)
             propose(AlarmProposal(.raise, Alarm(member: suspect.member, kind: .corrupt)))
@@ -129,6 +134,7 @@ extension MemberDriver {
         let payload = InternalRaftRequest.encode(
             id: nextInternalID, fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: alarm.body)
         let proposal = Proposal(id: nextInternalID, payload: payload)
+
         output.internalProposals.append(proposal)
         replicaInbox.append(.propose(proposal))
     }

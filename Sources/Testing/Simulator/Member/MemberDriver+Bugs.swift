@@ -15,7 +15,7 @@ struct BugState {
     var proposals: [UInt64: Proposal] = [:]
     /// The users and roles without their newest change.
     var authorizer: Authorizer?
-    /// The time at which the member was last no candidate.
+    /// The last time at which the member was not a candidate.
     var candidateSince: UInt64 = 0
 }
 
@@ -32,9 +32,11 @@ extension MemberDriver {
 
     func withBug(_ actions: ReplicaActions, after events: [ReplicaEvent], wasPrimary: Bool) -> ReplicaActions {
         guard let bug else { return actions }
+
         var actions = actions
         let batches = actions.logItems.compactMap(\.batch)
         let election = 10 * Self.tickNanoseconds
+
         switch bug {
         case .applyUncommitted: actions.committed += batches.flatMap(\.entries)
         case .voteBeforeSync:
@@ -71,23 +73,28 @@ extension MemberDriver {
     func applyWhatQuorumHas() throws(WALError) {
         let replica = core.replica
         guard replica.isLeader else { return }
+
         let voters = replica.configuration.voters
         let matches = replica.progress.filter { voters.contains($0.member) }.map(\.progress.match).sorted()
         let index = matches[(matches.count - 1) / 2]
         let applied = core.store.appliedIndex
         guard index > applied else { return }
+
         let read = LogRead(from: applied.advanced(by: 1), to: index.advanced(by: 1), bytesMax: 1 << 20)
         if case .logEntries(let entries) = try core.logWriter.read(read) { applyInbox.append(.entries(entries)) }
     }
 
     // MARK: Log
 
+    /// Writes the items to the log. The bug `skip-fsync` reports them as durable one turn before it writes them, and
+    /// `forget-vote` never writes batches that have only a term and a vote.
     func writeWithBug(_ items: [LogItem]) throws(WALError) {
         let batches = items.compactMap(\.batch)
         let forgets = bug == .forgetVote && batches.allSatisfy { $0.entries.isEmpty && $0.hardState != nil }
         guard bug == .skipSync || forgets && !appender.isBehind else {
             return try appender.write(items, into: &logActions)
         }
+
         try appender.write(bugState.unwritten + items.filter { $0.batch == nil }, into: &logActions)
         bugState.unwritten = forgets ? [] : batches.map { .append($0) }
         logActions.events = batches.suffix(1).map { .appendDurable(through: $0.number) }
@@ -133,10 +140,12 @@ extension MemberDriver {
             _ = try permissions.checkRead(caller, key: key, end: end)
             return
         }
+
         let table = permissions.table()
         var authorizer = bugState.authorizer ?? Authorizer(table)
         if table.revision != authorizer.table.revision + 1 { authorizer.adopt(table) }
         bugState.authorizer = authorizer
+
         do throws(AuthError) { try authorizer.checkRead(caller, key: key, end: end) } catch { throw .auth(error) }
     }
 }

@@ -10,13 +10,15 @@ extension MemberDriver {
     func logTurn(_ itemsMax: Int) throws(WALError) {
         let items = Array(logInbox.prefix(itemsMax))
         logInbox.removeFirst(items.count)
+
         try write(items)
         replicaInbox += logActions.events
+
         try appender.maintainSegments(now: now, into: &logActions)
         replicaInbox += logActions.events
     }
 
-    /// Writes the log within the replica's turn. Returns true if the log has answers for the replica.
+    /// Writes the log within the replica's turn. Returns true if the log has responses for the replica.
     func respondsToItself() throws(WALError) -> Bool {
         try write(replicaActions.logItems)
         if logActions.events.isEmpty { try appender.maintainSegments(now: now, into: &logActions) }
@@ -31,8 +33,10 @@ extension MemberDriver {
             case .cut: break
             }
         }
+
         output.attempted += unsynced.compactMap { $0.entries.first?.index }
         try writeWithBug(items)
+
         if !appender.isBehind { logBusySince = nil }
         output.messages += logActions.messages
         for case .appendDurable(let number) in logActions.events { noteSynced(through: number) }

@@ -12,9 +12,11 @@ extension MemberDriver {
             hasBegun = true
             coordinator.start()
         }
+
         let events = replicaInbox.prefix(itemsMax).map { withheld($0) }
         replicaInbox.removeFirst(events.count)
         (silentEvents, isWoken) = (0, false)
+
         step(events)
         while writesLogItself, try respondsToItself() { step(logActions.events) }
         if bug == .commitByCount { try applyWhatQuorumHas() }
@@ -24,16 +26,20 @@ extension MemberDriver {
         let wasPrimary = isPrimary
         coordinator.step(events, now: now, view: withBug(replicaView), into: &replicaActions)
         let actions = withBug(replicaActions, after: events, wasPrimary: wasPrimary)
+
         raft = actions.published
         if coordinator.hasPeers { writesLogItself = false }
         if !writesLogItself { logInbox += actions.logItems }
+
         output.messages += actions.messages
         if !actions.committed.isEmpty { applyInbox.append(.entries(actions.committed)) }
         for read in actions.reads { applyInbox.append(.read(context: read.context, index: read.index)) }
+
         output.dropped += actions.dropped
         output.refused += actions.refusedReads
         output.internalProposals += actions.ownProposals
         requestsOfReplica += UInt64(actions.ownProposals.count)
+
         for note in actions.notes { take(note) }
         end = actions.end ?? end
     }

@@ -24,10 +24,12 @@ extension MemberDriver {
         let view = StoreView(
             freeBytes: bug == .keepDiskFull && persister.isFull ? 0 : storeFreeBytes, isLogFull: isLogFull)
         if let commit = persister.nextCommit(view, now: now) { try persist(commit) }
+
         if wantsSpace, !isReturningSpace, persister.takesCallers {
             isReturningSpace = true
             persister.startReturningSpace(now: now)
         }
+
         if var pass = persister.nextSlice(view, now: now) {
             do throws(StoreError) { try core.backendWriter.releaseSpace(&pass) } catch {
                 guard error == .noSpace else { throw error }
@@ -37,6 +39,7 @@ extension MemberDriver {
                 (wantsSpace, isReturningSpace) = (false, false)
             }
         }
+
         persister.notes.removeAll()
     }
 

@@ -37,8 +37,9 @@ package final class MemberDriver {
         package var messages: [Message] = []
         package var applied: [AppliedEntry] = []
         package var dropped: [(id: UInt64, error: ProposalError)] = []
-        /// Contexts of reads that can be answered, and of those that are refused.
+        /// The contexts of the reads that can be served.
         package var readable: [UInt64] = []
+        /// The contexts of the reads that were refused.
         package var refused: [UInt64] = []
         /// Requests that the member itself has proposed.
         package var internalProposals: [Proposal] = []
@@ -87,6 +88,7 @@ package final class MemberDriver {
     var writesLogItself: Bool
     /// The time when the log began its unfinished write; nil when it is idle.
     var logBusySince: UInt64?
+    /// False until the replica's first turn has started it.
     var hasBegun: Bool
     /// True if the replica was asked for a turn without an event.
     var isWoken = false
@@ -102,7 +104,7 @@ package final class MemberDriver {
     var nextInternalID: UInt64
     private var random: PRNG
 
-    // The types that make production's decisions, and the state that its threads publish.
+    // These types make production's decisions about Raft and the log, and hold the state that its threads publish.
     var coordinator: ReplicaTurn
     var replicaActions = ReplicaActions()
     var appender: LogTurn
@@ -124,7 +126,8 @@ package final class MemberDriver {
     /// Makes this member differ: returns another payload for the state machine, or nil to leave the entry unchanged. It
     /// is called for each entry until it returns a payload.
     var alter: ((Entry) -> Bytes?)?
-    // The types that make production's decisions, and the state that its threads share.
+
+    // These types make production's decisions about applying and storing, and hold the state that its threads share.
     var applier: ApplyTurn
     var permissions: LoopPermissions
     var applyActions = ApplyActions()
@@ -160,6 +163,7 @@ package final class MemberDriver {
         self.random = random
         nextInternalID = firstInternalID
         writesLogItself = !core.replica.hasPeers
+
         var replicaOptions = ReplicaTurn.Options()
         replicaOptions.tickNanoseconds = Self.tickNanoseconds
         replicaOptions.electionNanoseconds = 10 * Self.tickNanoseconds
@@ -168,9 +172,11 @@ package final class MemberDriver {
         replicaOptions.firstRequestID = firstInternalID | 1 << 47
         coordinator = ReplicaTurn(
             replica: core.replica, stateMachine: core.stateMachine, options: replicaOptions, now: now)
+
         permissions = LoopPermissions(core.stateMachine.auth)
         appender = LogTurn(writer: core.logWriter)
         self.options = options
+
         // Small steps allow a crash between any two of them.
         applier = ApplyTurn(stateMachine: core.stateMachine, quota: options.quota, sweepKeys: 4)
         published = AppliedView(core.stateMachine)

@@ -4,7 +4,7 @@ package import MartletMemberCore
 package import MartletPrimitives
 package import MartletStateMachine
 
-/// The flags of a simulated member that `StartPlan` looks at.
+/// The flags of a simulated member that `StartPlan` reads.
 package struct MemberFlags: Sendable {
     /// `--initial-cluster` and its state.
     package enum Cluster: Sendable {
@@ -16,7 +16,7 @@ package struct MemberFlags: Sendable {
     package var cluster: Cluster
     package var forceNewCluster = false
     var repairs = false
-    /// The name beside `--join`; nil without that flag.
+    /// The member's name if it was started with `--join`; nil without that flag.
     var joiningName: String?
     /// The member that the token of `--join` names; nil without that flag.
     var token: MemberID?
@@ -46,7 +46,7 @@ package struct MemberFlags: Sendable {
 }
 
 extension MemberParts {
-    /// Starts a member in a scripted test. No peer answers, but for the cluster that the member joins.
+    /// Starts a member in a scripted test. No peer responds, except for the cluster that the member joins.
     package static func open(
         _ options: MemberOptions, _ flags: MemberFlags, fileSystem: any FileSystem, backend: any Backend,
         random: inout PRNG
@@ -57,6 +57,7 @@ extension MemberParts {
         start.facts.peers.named = StartFacts.Responses(flags.facts.joins ? [flags.proposed] : [])
         start.facts.peers.callers = StartFacts.Responses()
         start.facts.peers.ownAddress = .silent
+
         while true {
             switch start.next() {
             case .serve: return try start.serve(random: &random)

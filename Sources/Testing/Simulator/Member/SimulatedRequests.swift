@@ -2,17 +2,17 @@ import MartletMVCC
 import MartletMemberCore
 import MartletPrimitives
 
-/// The event loop of one process, with the requests that wait for an answer, like `LoopRequests` in production. It ends
-/// with the process.
+/// The event loop of one process, with the requests that wait for a response, like `LoopRequests` in production. It
+/// ends with the process.
 ///
 /// Owner: the simulation's thread.
 struct SimulatedRequests {
-    /// The time that a request may wait for its answer.
+    /// The time that a request may wait for its response.
     static let timeoutNanoseconds = SimulatedRequests.limits.timeoutNanoseconds
     private static let limits = RequestLimits(
         electionNanoseconds: 10 * MemberDriver.tickNanoseconds, requestBytesMax: 1 << 20)
 
-    /// The receiver of an answer from the replica or the state machine.
+    /// The receiver of a response from the replica or the state machine.
     enum Waiter {
         /// A client, by the number of its request.
         case client(UInt64)

@@ -33,10 +33,12 @@ final class SimulatedSink: WatchStreamSink {
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 1)
         defer { memory.deallocate() }
         fill(memory)
+
         guard let view = try? WatchResponseView(decoding: UnsafeRawBufferPointer(memory)) else {
             isBroken = true
             return
         }
+
         var delivery = WatchDelivery(
             revision: view.header.revision, created: view.created, canceled: view.canceled,
             compactRevision: view.compactRevision, reason: view.cancelReason, events: [])
@@ -46,6 +48,7 @@ final class SimulatedSink: WatchStreamSink {
             delivery.events.append(
                 WatchedEvent(record: Record(keyValue), isDelete: event.isDelete, previous: previous))
         }
+
         sent += 1
         let actsNow = sent % 16 == 0 && !delivery.events.isEmpty
         if bug == .loseEvents, actsNow { return }
@@ -86,8 +89,9 @@ final class SimulatedWatches {
 
     private final class State {
         var wantsTurn = false
-        /// Reads that wait for the disk, and finished ones that the hub has yet to hear of.
+        /// The reads that wait for the disk.
         var reads: [(read: @Sendable (StoreReader) -> Void, then: () -> Void)] = []
+        /// The completions of finished reads, which run in the next turn.
         var finished: [() -> Void] = []
     }
 
@@ -95,6 +99,7 @@ final class SimulatedWatches {
     init(store: Store, clusterID: UInt64, memberID: MemberID, readsLater: Bool, random: inout PRNG) throws(StoreError) {
         told = store.currentRevision
         self.store = store
+
         var configuration = WatchConfiguration()
         configuration.batchBytesMax = [500, 5000, 256 << 10][random.next(in: 0..<3)]
         configuration.historyRevisionsMax = random.next(in: 2..<50)
@@ -102,6 +107,7 @@ final class SimulatedWatches {
         configuration.turnResponsesMax = random.next(in: 2..<40)
         configuration.turnBytesMax = random.next(in: 500..<20_000)
         configuration.progressIntervalNanoseconds = 500_000_000
+
         let state = State()
         self.state = state
         let reader = readsLater ? store.makeMemoryReader(isBrief: true) : try store.makeReader()
@@ -129,12 +135,14 @@ final class SimulatedWatches {
             read(try store.makeReader())
             state.finished.append(then)
         }
+
         told = store.currentRevision
         hub.newRevisions(upTo: told)
         if state.wantsTurn {
             state.wantsTurn = false
             try hub.turn()
         }
+
         hub.tick(now: now)
         hub.checkInvariants()
     }
@@ -149,6 +157,7 @@ final class SimulatedWatches {
         catchUp()
         let stream = hub.openStream(sink: sink)
         streams.append(stream)
+
         range.key.withUnsafeBytes { key in
             range.end.withUnsafeBytes { end in
                 var request = WatchCreateRequestView()

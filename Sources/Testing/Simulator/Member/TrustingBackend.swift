@@ -4,13 +4,13 @@ import MartletPrimitives
 
 /// The records that are served with a flipped bit.
 final class FlippedRecords: @unchecked Sendable {
-    // Used by the simulation's thread alone.
+    // Only the simulation's thread uses this state, so it needs no lock.
     var bytes: [Revision: Int] = [:]
 }
 
 /// The planted bug `trust-records`: a backend that serves damaged records with a matching checksum.
 final class TrustingBackend: Backend, @unchecked Sendable {
-    // Used by the simulation's thread alone.
+    // Only the simulation's thread uses this state, so it needs no lock.
     private let backend: MemoryBackend
     private let flipped: FlippedRecords
 
@@ -43,10 +43,12 @@ final class TrustingBackend: Backend, @unchecked Sendable {
             guard let record, let byte = flipped.bytes[record.revision], byte < record.bytes.count else {
                 return record
             }
+
             let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: record.bytes.count, alignment: 1)
             copy.copyMemory(from: record.bytes)
             copy[record.bytes.count - 1 - byte] ^= 0x10
             copies.append(copy)
+
             let bytes = UnsafeRawBufferPointer(copy)
             return StoredRecord(
                 revision: record.revision, isTombstone: record.isTombstone,

@@ -107,6 +107,7 @@ struct AccessModel: Sendable {
             guard roles[role] != nil else { return .roleNotFound }
             guard roles[role]?.removeValue(forKey: range) != nil else { return .permissionNotGranted }
         }
+
         revision += 1
         return nil
     }
@@ -114,9 +115,11 @@ struct AccessModel: Sendable {
     /// The expected refusal of a request in the log; nil if its user may make it.
     func refusal(of request: Request, by caller: Caller, keys: KeyValueModel) -> AuthError? {
         guard isEnabled else { return nil }
+
         func needs(ofLease lease: Int64) -> [Need] {
             lease == 0 || isRoot(caller) ? [] : keys.keys(ofLease: lease).map { (.write, KeyRange(key: $0)) }
         }
+
         func needs(of operation: KeyOperation) -> [Need] {
             switch operation {
             case .range(let range): [(.read, range)]
@@ -125,6 +128,7 @@ struct AccessModel: Sendable {
                 needs(of: .delete(KeyRange(key: key), wantsPrevious: wantsPrevious)) + needs(ofLease: lease)
             }
         }
+
         switch request {
         case .single(let operation): return refusal(needs(of: operation), caller)
         case .txn(let compares, let success, let failure):
@@ -149,12 +153,15 @@ struct AccessModel: Sendable {
 
     private func isRoot(_ caller: Caller) -> Bool { users[caller.name]?.contains(Self.root) == true }
 
+    /// Returns whether the user's roles together grant the right for every key of the range.
     private func allows(_ user: Bytes, _ right: AccessChange.Right, _ range: KeyRange) -> Bool {
         if right == .both { return allows(user, .read, range) && allows(user, .write, range) }
+
         var granted: [KeyRange] = []
         for role in users[user] ?? [] {
             for (range, given) in roles[role] ?? [:] where given == right || given == .both { granted.append(range) }
         }
+
         // A gap in the permissions can begin only at the start of the range or at the end of a permission.
         let ends = granted.map { $0.end.isEmpty ? Bytes($0.key.array + [0]) : $0.end }
         return ([range.key] + ends.filter(range.contains)).allSatisfy { key in granted.contains { $0.contains(key) } }

@@ -30,6 +30,7 @@ package struct KeyValueModel: Sendable {
     package private(set) var leases: [Int64: Int64] = [:]
     /// Sorted by kind, then by member.
     package private(set) var alarms: [Alarm] = []
+    /// The members that were removed from the cluster. No alarm can be raised for them.
     private var forgotten: [MemberID] = []
     private let ttlSecondsMin: Int64
 
@@ -54,6 +55,7 @@ package struct KeyValueModel: Sendable {
     /// The changes of keys in `range` from revision `first` to `last`, in order.
     package func changes(in range: KeyRange, from first: Int64, through last: Int64) -> [Change] {
         guard max(2, first) <= last else { return [] }
+
         var found: [Change] = []
         for revision in max(2, first)...last {
             for change in changes[Int(revision) - 2] where range.contains(change.record.key) { found.append(change) }
@@ -67,7 +69,7 @@ package struct KeyValueModel: Sendable {
 
     // MARK: Applying
 
-    /// Applies one committed request and returns the expected answer.
+    /// Applies one committed request and returns the expected response.
     package mutating func apply(_ request: Request) -> Response {
         switch request {
         case .single(let operation):
@@ -122,6 +124,7 @@ package struct KeyValueModel: Sendable {
             alarms.removeAll { gone.contains($0) }
         default: concerned = alarms.filter { $0.kind == alarm.kind }
         }
+
         // Clients see both reasons as NOSPACE.
         let shown = concerned.map { Alarm(member: $0.member, kind: $0.kind == .diskFull ? .noSpace : $0.kind) }
         return Response(.alarms(shown), revision: revision)
@@ -157,6 +160,7 @@ package struct KeyValueModel: Sendable {
         let next = revision + 1
         var made: [Change] = []
         var results: [OperationResult] = []
+
         for operation in operations {
             switch operation {
             case .put(let key, let value, let lease, let wantsPrevious):
@@ -178,6 +182,7 @@ package struct KeyValueModel: Sendable {
             case .range(let range): results.append(.range(records(range, at: made.isEmpty ? revision : next)))
             }
         }
+
         if !made.isEmpty {
             revision = next
             changes.append(made)

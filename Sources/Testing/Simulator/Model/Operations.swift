@@ -262,6 +262,7 @@ package enum Operation {
             proto.number(1, Int64(bitPattern: member))
             proto.message(2, inner.bytes)
         }
+
         return proto.bytes
     }
 
@@ -271,6 +272,7 @@ package enum Operation {
         header.number(1, Int64(bitPattern: id))
         header.bytes(2, user)
         header.number(3, Int64(bitPattern: authRevision))
+
         var proto = PlainMessage()
         if fieldNumber < 100 { proto.message(UInt64(fieldNumber), body) }
         proto.message(100, header.bytes)
@@ -296,6 +298,7 @@ package enum Operation {
             default: return nil
             }
         }
+
         guard let found else { return nil }
         self = found
     }

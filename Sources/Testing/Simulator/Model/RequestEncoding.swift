@@ -67,7 +67,7 @@ extension Request {
 }
 
 extension Response {
-    /// Decodes the state machine's answer to `request`. Returns nil if the answer does not belong to the request.
+    /// Decodes the state machine's response to `request`. Returns nil if the response does not belong to the request.
     package init?(_ outcome: ApplyOutcome, to request: Request) {
         switch outcome {
         case .nothing: self.init(.done, revision: 0)
@@ -116,6 +116,7 @@ extension Response {
         var reader = ProtoReader(bytes)
         var id: Int64 = 0
         var ttlSeconds: Int64 = 0
+
         while let tag = try reader.nextField() {
             switch tag {
             case .varint(2): id = try reader.int64()
@@ -123,17 +124,20 @@ extension Response {
             default: try reader.skip(tag)
             }
         }
+
         self.init(.lease(id: id, ttlSeconds: ttlSeconds), revision: try Self.revision(bytes))
     }
 
     private init(alarms bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         var alarms: [Alarm] = []
+
         while let tag = try reader.nextField() {
             guard tag == .bytes(2) else {
                 try reader.skip(tag)
                 continue
             }
+
             var inner = ProtoReader(try reader.bytes())
             var (member, kind): (UInt64, UInt64) = (0, 0)
             while let tag = try inner.nextField() {
@@ -143,13 +147,15 @@ extension Response {
                 default: try inner.skip(tag)
                 }
             }
+
             guard let kind = AlarmKind(rawValue: Int32(truncatingIfNeeded: kind)) else { throw .truncated(offset: 0) }
             alarms.append(Alarm(member: MemberID(member), kind: kind))
         }
+
         self.init(.alarms(alarms), revision: try Self.revision(bytes))
     }
 
-    /// The revision in the header, which is field 1 of every answer.
+    /// The revision in the header, which is field 1 of every response.
     private static func revision(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> Int64 {
         var reader = ProtoReader(bytes)
         var revision: Int64 = 0

@@ -1,4 +1,4 @@
-// The requests of clients and their answers, as values. The codecs that clients use decode the answers.
+// The requests of clients and their responses, as values. The codecs that clients use decode the responses.
 
 package import MartletPrimitives
 package import MartletStateMachine
@@ -112,10 +112,10 @@ package enum RequestResult: Hashable, Sendable {
     case refused(RequestError)
 }
 
-/// The result of a request, with the revision in the answer's header.
+/// The result of a request, with the revision in the response's header.
 package struct Response: Hashable, Sendable {
     package var result: RequestResult
-    /// 0 for an answer without a revision.
+    /// 0 for a response without a revision.
     package var revision: Int64
 
     package init(_ result: RequestResult, revision: Int64) {

@@ -1,7 +1,7 @@
 import MartletPrimitives
 import MartletStateMachine
 
-/// A client with one request at a time. It waits for the answer or for a timeout, pauses, and sends the next request.
+/// A client with one request at a time. It waits for the response or for a timeout, pauses, and sends the next request.
 struct Client {
     let index: Int
     var random: PRNG
@@ -23,7 +23,7 @@ struct Client {
     var user = Bytes()
 }
 
-/// A request that waits for its answer.
+/// A request that waits for its response.
 struct Waiting {
     enum Kind {
         case write(Request, key: Int?)
@@ -71,6 +71,7 @@ extension Client {
             revoked = nil
             return .keepAlive(lease)
         }
+
         let number = random.next(in: 0..<options.keyCount)
         let key = Self.key(number)
         let seen = known[number]
@@ -123,6 +124,7 @@ extension Client {
             success.append(.put(key: other, value: value(20), lease: 0, wantsPrevious: false))
         }
         success.append(.delete(Self.events, wantsPrevious: false))
+
         let compare = Comparison(key: key, target: .version, number: Int64(random.next(in: 0..<3)))
         return .write(.txn(compares: [compare], success: success, failure: [.range(Self.pods)]), key: nil)
     }
@@ -133,6 +135,7 @@ extension Client {
             let ttl = Int64(random.next(in: 1..<7))
             return .write(.grant(id: Int64(nextID), ttlSeconds: ttl), key: nil)
         }
+
         switch random.next(in: 0..<10) {
         case 0..<5:
             let key = Bytes(utf8: Self.eventPrefix + "\(random.next(in: 0..<6))")
@@ -146,7 +149,7 @@ extension Client {
         }
     }
 
-    /// Remembers the revisions and leases of an answer.
+    /// Remembers the revisions and leases of a response.
     mutating func learn(_ answer: Response, of request: Request, key: Int?) {
         latestRevision = max(latestRevision, answer.revision)
         switch answer.result {

@@ -14,7 +14,7 @@ enum SimulationEvent {
     case deliver(Envelope)
     /// The transport tells a member that its messages do not reach a peer.
     case unreachable(member: Int, life: Int, peer: Int)
-    /// The connection to a peer that had answered before is broken.
+    /// An established connection to a peer is broken.
     case disconnected(member: Int, life: Int, peer: Int)
     /// A member's connection to another is open.
     case connected(member: Int, life: Int, peer: Int)
@@ -24,17 +24,19 @@ enum SimulationEvent {
     case client(Int, request: Int)
     /// An event loop checks whether there is room for the waiting proposals.
     case backlog(member: Int, life: Int)
-    /// A request that only the leader can answer takes its next step.
+    /// A request that only the leader can serve takes its next step.
     case forwardedCall(UInt64, attempt: Int, ForwardedCallStep)
     /// A process begins its `Publication` anew, unless it has got past this step.
     case publication(member: Int, life: Int, step: Int)
+    /// A watch client opens a stream, or reads from its stream.
     case watcher(Int)
+    /// The next random fault is injected.
     case nemesis
     /// A machine that is down starts its process again.
     case start(member: Int)
     /// A suspended process continues.
     case resume(member: Int, life: Int)
-    /// Damages a member so that only its replacement helps.
+    /// A member's log, store or state is damaged, so that the member needs a repair or a replacement.
     case damage
     /// The operator checks the cluster.
     case operate

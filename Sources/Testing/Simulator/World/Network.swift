@@ -87,6 +87,7 @@ struct Network {
     mutating func arrivals(from: Int, to: Int, now: UInt64, type: MessageType) -> [UInt64] {
         if isCut(from: from, to: to) || now < closedUntil[from][to] { return [] }
         if !isCalm, options.lossOneIn > 0, random.chance(oneIn: options.lossOneIn) { return [] }
+
         var result = [arrival(from: from, to: to, now: now)]
         let maybeTwice: Bool =
             switch type {
@@ -105,6 +106,7 @@ struct Network {
         guard splitsAppends, message.type == .append, message.entries.count > 1, random.chance(oneIn: 2) else {
             return message
         }
+
         var part = message
         part.entries.removeLast(random.next(in: 1..<message.entries.count))
         return part
@@ -117,6 +119,7 @@ struct Network {
         if !isCalm, options.slowOneIn > 0, random.chance(oneIn: options.slowOneIn) {
             delay += UInt64(random.next(in: 0..<1_000_000_000))
         }
+
         var time = max(now, cloggedUntil[from][to]) + delay
         if !options.reorders { time = max(time, lastArrival[from][to]) }
         lastArrival[from][to] = max(lastArrival[from][to], time)

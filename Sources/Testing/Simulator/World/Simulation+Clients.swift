@@ -7,10 +7,13 @@ import MartletStateMachine
 import MartletWire
 import Synchronization
 
-/// The requests of clients and their answers.
+/// The requests of clients and their responses.
 extension Simulation {
+    /// Handles a client's timer. The client gives up its pending request if it has one, and otherwise sends the next
+    /// request.
     func wakeClient(_ index: Int, _ request: Int) throws(Violation) {
         guard clients[index].request == request else { return }
+
         if let id = clients[index].pending {
             if let asked = waiting[id] {
                 try answers.gaveUp(
@@ -21,6 +24,7 @@ extension Simulation {
             abandon(id)
             return
         }
+
         guard phase == .safety || phase == .majority else { return }
         let period = 2 * Duration.second
         if options.hasLulls, phase == .safety, now / period % 2 == 1 { return goOn(index, after: period) }
@@ -39,6 +43,7 @@ extension Simulation {
         queue.add(.client(index, request: clients[index].request), at: now + pause)
     }
 
+    /// Chooses a member and a request for the client, and sends the request.
     private func ask(_ index: Int) throws(Violation) {
         let isStuck = phase != .safety && !isMember(machines[clients[index].member])
         if clients[index].random.chance(oneIn: 5) || isStuck || !machines[clients[index].member].acceptsClients {
@@ -47,8 +52,10 @@ extension Simulation {
         if clients[index].revoked != nil, let leader = machines.first(where: { $0.driver?.isPrimary == true }) {
             clients[index].member = leader.index
         }
+
         let machine = machines[clients[index].member]
         guard machine.acceptsClients else { return goOn(index, after: time(5_000_000..<100_000_000)) }
+
         let id = nextRequestID + 1
         let change = options.changesUsers ? clients[index].planAccess(history.access) : nil
         let plan = change ?? clients[index].plan(options, nextID: id)
@@ -61,13 +68,16 @@ extension Simulation {
         case .keepAlive(let lease):
             kind = id % 3 == 0 ? .timeToLive(lease) : .keepAlive(lease)
         }
+
         nextRequestID = id
         clients[index].pending = id
         trace.note(.invoke, time: now, member: machine.index, UInt64(index), id)
+
         // Some clients wait longer than the member's own time limit.
         let patience = time(2_000_000_000..<16_000_000_000)
         queue.add(
             .client(index, request: clients[index].request), at: now + (isHealthy ? ResponseChecker.limit : patience))
+
         linearizability.invoke(id)
         waiting[id] = Waiting(
             client: index, kind: kind, member: machine.index, askedAt: now, jumped: leases.jumpedNanoseconds,
@@ -75,24 +85,28 @@ extension Simulation {
         try arrive(id, at: machine)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     /// Gives a client the result of its write.
     func respond(_ id: UInt64, _ outcome: ApplyOutcome, at machine: Machine) throws(Violation) {
         guard let asked = waiting[id], case .write(let request, let key) = asked.kind else { return }
         waiting[id] = nil
+
         guard let answer = Response(outcome, to: request) else {
             throw Violation("answers", "the response to \(request) cannot be decoded")
         }
         try linearizability.complete(id, answer, in: history)
+
         let index = history.index(ofRequest: id) ?? .zero
         durability.acknowledged(index)
         counters.acknowledged += 1
         countAccess(request, by: clients[asked.client].user, answer)
         trace.note(.acknowledge, time: now, member: machine.index, UInt64(asked.client), id, index.rawValue)
+
         if case .grant(let lease, _) = request, case .lease(_, let ttl) = answer.result {
             leases.renewed(lease, asked: asked.askedAt, jumped: asked.jumped, ttlSeconds: ttl)
         }
+
         if let healedAt, asked.askedAt >= healedAt { hasProgressed = true }
         clients[asked.client].learn(answer, of: request, key: key)
         if case .revoke(let lease) = request, answer.result == .done {
@@ -107,6 +121,7 @@ extension Simulation {
     func fail(_ id: UInt64, _ error: RequestError) throws(Violation) {
         guard let asked = waiting[id] else { return }
         guard ResponseChecker.isFinal(error) else { return abandon(id) }
+
         try history.refuse(id)
         waiting[id] = nil
         linearizability.abandon(id)
@@ -115,7 +130,7 @@ extension Simulation {
         goOn(asked.client)
     }
 
-    /// Ends a request without an answer. The request may still take effect at any time.
+    /// Ends a request without a response. The request may still take effect at any time.
     private func abandon(_ id: UInt64) {
         guard let asked = waiting.removeValue(forKey: id) else { return }
         linearizability.abandon(id)
@@ -144,21 +159,23 @@ extension Simulation {
         case broken(StoreError)
     }
 
-    /// Checks that no alarm CORRUPT names the member that answers, as far as the member knows.
+    /// Checks that no alarm CORRUPT names the member that responds, as far as the member knows.
     func checkServing(_ machine: Machine) throws(Violation) {
         guard let state = machine.driver?.core.stateMachine.published.withLock({ $0 }) else { return }
         try consistency.served(machine.id, isNamed: state.isCorrupt(machine.id))
     }
 
-    /// Answers a linearizable read, or continues a request that waited for one.
+    /// Serves a linearizable read whose read index is applied, and checks the result.
     func respondToRead(_ context: UInt64, at machine: Machine, _ driver: MemberDriver) throws(Violation) {
         guard let asked = waiting.removeValue(forKey: context) else { return }
+
         // The alarm may have taken effect while the read waited.
         if !driver.isCorrupt { try checkServing(machine) }
         if driver.isCorrupt || machine.wrongSince != nil {
             linearizability.abandon(context)
             return goOn(asked.client)
         }
+
         counters.reads += 1
         switch asked.kind {
         case .write, .keepAlive, .timeToLive, .leaseList:
@@ -184,6 +201,7 @@ extension Simulation {
                 try stop(machine, .store(error))
             }
         }
+
         goOn(asked.client)
     }
 
@@ -194,8 +212,10 @@ extension Simulation {
             if case .failure(let error) = result { try fail(id, error) }
             return
         }
+
         waiting[id] = nil
         linearizability.abandon(id)
+
         if ttl > 0 {
             counters.keepAlives += 1
             trace.note(.keepAlive, time: now, member: asked.member, UInt64(lease), UInt64(ttl))
@@ -204,16 +224,19 @@ extension Simulation {
         } else if ttl == 0 {
             clients[asked.client].leases.removeAll { $0 == lease }
         }
+
         goOn(asked.client)
     }
 
     /// Gives a client the remaining time of a lease whose grant it has seen, or the list of all leases.
     func respondToLeaseQuery(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         guard let asked = waiting[id] else { return }
+
         let answer: Bytes
         do { answer = try result.get() } catch { return try fail(id, error) }
         waiting[id] = nil
         linearizability.abandon(id)
+
         switch asked.kind {
         case .timeToLive(let lease):
             counters.leaseQuestions += 1
@@ -229,6 +252,7 @@ extension Simulation {
             try check(lease, isAlive: answer.array[start...].firstRange(of: row) != nil, asked)
         default: throw Violation("answers", "request \(id) gets the response to a lease request")
         }
+
         goOn(asked.client)
     }
 
@@ -240,13 +264,16 @@ extension Simulation {
         }
     }
 
+    /// Serves a serializable read from the member's own state, and checks the result.
     private func readLocally(_ index: Int, _ machine: Machine, _ range: KeyRange, _ at: Int64) throws(Violation) {
         guard machine.status == .running, let driver = machine.driver,
             refusal(of: .range, isSerializable: true, driver) == nil
         else { return goOn(index) }
+
         try checkServing(machine)
         if machine.wrongSince != nil { return goOn(index) }
         guard try permitsRead(range, by: clients[index].user, floor: .zero, driver) else { return goOn(index) }
+
         switch try read(range, at, driver) {
         case .rows(let rows, let revision):
             counters.reads += 1
@@ -261,6 +288,7 @@ extension Simulation {
             }
         case .broken(let error): try stop(machine, .store(error))
         }
+
         goOn(index)
     }
 
@@ -301,6 +329,7 @@ extension Simulation {
     /// Checks that a member has the same keys, peer URLs and leases as the model.
     func checkContents(_ machine: Machine) throws(Violation) {
         guard let driver = machine.driver else { return }
+
         let all = KeyRange(key: "/", end: "0")
         for at in Set([0, max(1, history.model.compactRevision)]).sorted() {
             let outcome = try read(all, at, driver)
@@ -313,10 +342,12 @@ extension Simulation {
                 throw Violation("contents", "member \(machine.id.rawValue) has wrong keys at revision \(at)")
             }
         }
+
         let members = driver.core.stateMachine.published.withLock { $0.members }
         guard members.map(\.peerURLs) == finalMembers.map(\.peerURLs) else {
             throw Violation("contents", "member \(machine.id.rawValue) has the wrong members \(members)")
         }
+
         driver.core.lessor.checkInvariants()
         let leases = driver.core.lessor.records().map(\.id.rawValue)
         guard leases == history.model.leases.keys.sorted() else {

@@ -22,18 +22,22 @@ extension Simulation {
 
     private func scheduleDamage() { queue.add(.damage, at: now + time(200_000_000..<3_000_000_000)) }
 
+    /// Damages a random voter, if the cluster can cope with that now, and schedules the next damage.
     func damage() throws(Violation) {
         guard phase == .safety else { return }
         scheduleDamage()
-        // Only a majority of right states can tell which one is wrong.
+
+        // A wrong state can be identified only by a majority of right states, so nothing else is damaged meanwhile.
         let isRight = machines.allSatisfy { $0.wrongSince == nil && $0.driver?.alter == nil }
         guard canLoseMember || options.repairs && isRight && random.chance(oneIn: 2) else { return }
+
         var kinds: [() throws(Violation) -> Void] = []
         if options.flipsLogBits { kinds.append(flipLogBit) }
         if options.flipsRecordBits { kinds.append(flipRecordBit) }
         if options.cutsLogs { kinds.append(cutLog) }
         if options.alters, canLoseMember { kinds.append(alterState) }
         if options.wipes { kinds.append(wipe) }
+
         guard !kinds.isEmpty else { return }
         try kinds[random.next(in: 0..<kinds.count)]()
     }
@@ -52,6 +56,7 @@ extension Simulation {
             }
     }
 
+    /// Returns whether the member has no damage of any kind, and none is planned for it.
     func isSound(_ machine: Machine) -> Bool {
         !machine.isBroken && machine.logDamage == nil && !machine.isRecordFlipped && machine.wrongSince == nil
             && machine.driver?.alter == nil && !isNamed(machine.id) && !machine.isForgetful && !machine.needsRepair
@@ -66,11 +71,14 @@ extension Simulation {
 
     private func flipLogBit() throws(Violation) {
         guard let machine = drawVoter(), machine.isUp || machine.needsRepair, machine.logDamage == nil else { return }
+
         let losesPower = options.losesPower && random.chance(oneIn: 2)
         if machine.isUp { kill(machine, losesPower: losesPower, delay: time(10_000_000..<1_000_000_000)) }
+
         let zones = LogZones(machine.fileSystem, directory: Machine.logDirectory)
         let inTail = random.chance(oneIn: 4)
         guard let damage = zones.flip(machine.fileSystem, inTail: inTail, &random) else { return }
+
         counters.logFlips += 1
         trace.note(.damage, time: now, member: machine.index, UInt64(damage.record), 0, 0, inTail ? "tail" : "log")
         machine.logDamage = damage
@@ -82,17 +90,20 @@ extension Simulation {
         guard let machine = drawVoter(), machine.isUp else { return }
         kill(machine, losesPower: false, delay: time(10_000_000..<1_000_000_000))
         if options.repairs, random.chance(oneIn: 3) { return removeLog(of: machine) }
+
         let directory = Machine.logDirectory
         let forgets = options.bug == .forgetMark
         let zones = LogZones(machine.fileSystem, directory: directory)
         let shortens = !forgets && random.chance(oneIn: 2)
         guard let damage = zones.cut(machine.fileSystem, shortens: shortens, &random) else { return }
+
         counters.logFlips += 1
         trace.note(.damage, time: now, member: machine.index, UInt64(damage.record), 0, 0, "cut")
         if forgets { try? machine.fileSystem.remove(directory + "/synced.mark") } else { machine.logDamage = damage }
     }
 
-    /// The planted bug `cut-damage`.
+    /// Plants the bug `cut-damage`: the segment is zeroed from the damaged record on, so that the log seems to end
+    /// there.
     private func cutOff(_ damage: LogDamage, _ machine: Machine) {
         guard let bytes = machine.fileSystem.contents(of: damage.path), damage.record > 0 else { return }
         let kept = Array(bytes[..<damage.record])
@@ -103,6 +114,7 @@ extension Simulation {
 
     private func flipRecordBit() throws(Violation) {
         guard let machine = drawVoter(), machine.isUp, let store = machine.driver?.core.store else { return }
+
         // Draws a revision until it has a stored record. After a compaction some have none.
         for _ in 0..<20 {
             let revision = Revision(main: Int64(random.next(in: 2..<Int(max(3, store.currentRevision + 1)))))
@@ -112,6 +124,7 @@ extension Simulation {
             } else {
                 guard machine.backend.corrupt(revision, byte: byte) else { continue }
             }
+
             counters.recordFlips += 1
             machine.isRecordFlipped = true
             trace.note(.damage, time: now, member: machine.index, UInt64(revision.main), UInt64(byte), 0, "record")
@@ -137,14 +150,15 @@ extension Simulation {
         trace.note(.damage, time: now, member: machine.index, index.rawValue, 0, 0, "state")
         machine.wrongSince = index
         consistency.altered(machine.id, at: index)
-        // The member may give clients wrong answers until it is found out. These answers are not checked.
+
+        // The member may give clients wrong responses until it is found out. These responses are not checked.
         abandonRequests(at: machine)
         breakWatches(at: machine)
     }
 
     // MARK: Effects on processes
 
-    /// True if damage caused a failed start. The error must name the damaged place.
+    /// Returns whether planted damage explains the error that stopped the member. The error must name that damage.
     func isRefusal(of machine: Machine, _ error: any Error) -> Bool {
         let text = "\(error)"
         if !options.repairs, let damage = machine.logDamage, text.contains(damage.path) { return true }
@@ -157,6 +171,7 @@ extension Simulation {
             machine.needsRepair = true
             return kill(machine, losesPower: false, delay: time(10_000_000..<500_000_000))
         }
+
         machine.die(losesPower: false)
         machine.isBroken = true
         counters.membersBroken += 1
@@ -170,10 +185,12 @@ extension Simulation {
                 "damage", "member \(machine.id.rawValue) starts although a bit of \(damage.path) has flipped")
         }
         machine.logDamage = nil
+
         let mayBeBehind = options.fillsDisks || options.flipsRecordBits
         if !options.damagesCatalogs, opening.catalogFault != nil || opening.scannedVersions > 0 && !mayBeBehind {
             throw Violation("catalog", "member \(machine.id.rawValue) does not start from its catalog: \(opening)")
         }
+
         // If every record is sound, the damaged one was removed by a compaction, or replaced with the store.
         if opening.isVerified, options.bug != .trustRecords { machine.isRecordFlipped = false }
     }
@@ -183,12 +200,14 @@ extension Simulation {
         func hash(_ machine: Machine) -> KeyValueHash? {
             try? machine.driver?.core.store.makeReader().hashKV(revision: core.store.currentRevision)
         }
+
         guard StartComparison.isDue(after: core.recovery), let own = hash(machine) else { return false }
         let table = core.stateMachine.published.withLock { $0.table }
         var marks: [MemberID: [StateHashMark]] = [:]
         for other in machines where table[other.id] != nil && !network.isCut(from: other.index, to: machine.index) {
             marks[other.id] = hash(other)?.marks(ifCompactedAt: own.compactRevision)
         }
+
         let result = StartComparison(of: machine.id, among: marks, voters: table.voters)
         if case .undecided(let suspect) = result { try consistency.accused(suspect) }
         guard case .differs(let suspect) = result else { return false }
@@ -202,10 +221,12 @@ extension Simulation {
     func probe(_ machine: Machine) throws(Violation) {
         queue.add(.probe(member: machine.index), at: now + Duration.second)
         guard machine.status == .running, let driver = machine.driver, isMember(machine) else { return }
+
         endRecoveryIfComplete(machine, driver)
         if random.chance(oneIn: 16) { driver.wantsSpace = true }
         // A member repairs its catalog by itself, so any number of them may be damaged.
         if options.damagesCatalogs, random.chance(oneIn: 4) { machine.backend.damageCatalog(&random) }
+
         if options.bug == .ignoreDifferences { return }
         let marks = driver.ownMarks
         for other in machines where other !== machine && other.status == .running {
@@ -213,12 +234,14 @@ extension Simulation {
             else {
                 continue
             }
+
             hearer.now = other.clock.now(at: now)
             hearer.hear(marks, from: machine.id)
             if options.stallsReads { hearer.hearProgress(marks, from: machine.id) }
             try absorb(other)
             schedule(other)
         }
+
         guard driver.isLeader else { return }
         driver.compareCompactions { id in
             guard let other = self.machine(id), other.status == .running,
@@ -267,21 +290,25 @@ extension Simulation {
     func operate() throws(Violation) {
         queue.add(.operate, at: now + time(200_000_000..<800_000_000))
         if let pendingChange, now < pendingChange.askedAt + 10 * Duration.second { return }
+
         let leaders = machines.filter { $0.status == .running && $0.driver?.isLeader == true }
         guard
             let leader = leaders.max(by: { a, b in
                 (a.driver?.core.replica.term ?? .zero) < (b.driver?.core.replica.term ?? .zero)
             }), let driver = leader.driver
         else { return }
+
         let state = driver.core.stateMachine.published.withLock { $0 }
         if try replaceMember(state, leader) { return }
-        // This includes an alarm that was raised after its member had been removed.
+
+        // The operator disarms an alarm whose member has a right state, or has been removed.
         let stale = state.alarms.first { alarm in
             let isMember = state.members.contains { $0.id == alarm.member }
             let isWrong = isMember && machine(alarm.member)?.wrongSince != nil
             return alarm.kind == .corrupt && !isWrong && random.chance(oneIn: 3)
         }
         if let stale { return disarm(stale, at: leader) }
+
         guard let full = state.alarms.first(where: { $0.kind == .noSpace }) else { return }
         switch random.next(in: 0..<8) {
         case 0: if options.bug != .keepNoSpace { disarm(full, at: leader) }
@@ -290,25 +317,30 @@ extension Simulation {
         }
     }
 
+    /// Takes the next step to repair or replace a damaged member. Returns false if there is nothing to do.
     private func replaceMember(_ state: PublishedState, _ leader: Machine) throws(Violation) -> Bool {
         let members = state.members
         let bad = members.first { member in
             guard let machine = machine(member.id) else { return false }
             return machine.isBroken || machine.wrongSince != nil && state.isCorrupt(member.id)
         }
+
         guard !options.repairs else {
             if let machine = bad.flatMap({ self.machine($0.id) }), machine.isUp { giveUpStore(of: machine) }
             return bad != nil
         }
+
         if let bad {
             try ask(for: .memberRemove, MemberRequest(id: bad.id.rawValue), at: leader)
             return true
         }
+
         if let learner = members.first(where: \.isLearner), let machine = machine(learner.id) {
             guard machine.isUp else { return false }
             try ask(for: .memberPromote, MemberRequest(id: learner.id.rawValue), at: leader)
             return true
         }
+
         guard options.hasDamage, members.count < options.memberCount,
             let spare = machines.first(where: { $0.status == .absent })
         else { return false }
@@ -324,7 +356,7 @@ extension Simulation {
     /// The sender of the requests that the simulated operator makes.
     var operatorCaller: Caller { options.changesUsers ? .cluster : .anonymous }
 
-    /// Proposes a request without waiting for its answer. Returns its identity.
+    /// Proposes a request without waiting for its response. Returns its identity.
     @discardableResult
     func ask(_ request: Request, at machine: Machine) -> UInt64 {
         nextRequestID += 1

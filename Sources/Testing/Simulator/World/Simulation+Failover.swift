@@ -4,7 +4,8 @@ import MartletRaftCore
 import MartletStateMachine
 import Synchronization
 
-/// A phase of some runs. The leader of the idle cluster fails, and the members must stop following it within a time limit.
+/// A phase of some runs. The leader of the idle cluster fails, and the members must stop following it within a time
+/// limit.
 extension Simulation {
     enum LeaderFailure: CaseIterable { case silence, stalledDisk, stop }
 
@@ -17,6 +18,7 @@ extension Simulation {
         beginPhase(.failover)
         let (leader, driver) = try calmLeader()
         let (followers, term, crashes) = (finalMembers.filter { $0 !== leader }, driver.raft.term, counters.crashes)
+
         counters.failovers += 1
         switch failure {
         case .silence: pause(leader, nanoseconds: Self.failoverNanoseconds)
@@ -25,11 +27,14 @@ extension Simulation {
             put(at: leader)
         case .stop: driver.isStopping = true
         }
-        // A commit that was to fail earlier may still end a process, and then the time limit does not hold.
+
+        // A commit failure that was injected in the safety phase may still crash a process. The time limit does not
+        // hold then.
         try expect("failover", "the leader is still followed after its \(failure)", within: Self.failoverNanoseconds) {
             followers.allSatisfy { $0.driver?.raft.leader != leader.id || $0.driver?.raft.term != term }
                 || counters.crashes > crashes
         }
+
         (driver.isLogStalled, driver.logBusySince, driver.isStopping) = (false, nil, false)
         schedule(leader)
         try runConvergence()
@@ -48,6 +53,7 @@ extension Simulation {
                 $0.acceptsClients && $0.driver?.raft.leader == leader.id && $0.driver?.raft.term == driver.raft.term
             }
         }
+
         guard let found else { invariantFailed("a leader was found and lost") }
         return found
     }

@@ -6,7 +6,7 @@ import MartletStateMachine
 import MartletWire
 import Synchronization
 
-/// A request that only the leader can answer, on its way to the leader and back. See `LeaderCall`.
+/// A request that only the leader can serve, on its way to the leader and back. See `LeaderCall`.
 struct ForwardedCall {
     enum Body {
         /// See `LeaderRequest`.
@@ -21,7 +21,7 @@ struct ForwardedCall {
     /// The member that received the client's request, and the number of its process.
     let member: Int
     let life: Int
-    /// The number of the current attempt. Answers to earlier attempts are ignored.
+    /// The number of the current attempt. Responses to earlier attempts are ignored.
     var attempt = 0
     /// The member that the current attempt asks, and the number of its process.
     var asked: (member: Int, life: Int)?
@@ -48,11 +48,11 @@ enum ForwardedCallStep {
     /// The leader checks a membership change again.
     case checkAgain(member: Int, life: Int)
     case answered(Result<Bytes, RequestError>)
-    /// The connection broke before the answer arrived.
+    /// The connection broke before the response arrived.
     case broken
 }
 
-/// Sends requests that only the leader can answer from one member's event loop to another's.
+/// Sends requests that only the leader can serve from one member's event loop to another's.
 extension Simulation {
     static let leaseHeader = ResponseHeader(clusterID: clusterID, memberID: 0, revision: 0, raftTerm: 0)
 
@@ -72,6 +72,7 @@ extension Simulation {
             forwardedCalls[id] = nil
             return
         }
+
         switch step {
         case .arrive(let member): return try arrive(call, at: machines[member])
         case .checkAgain(let member, let life):
@@ -82,6 +83,7 @@ extension Simulation {
             return
         case .attempt, .look, .answered, .broken: break
         }
+
         guard machine.status == .running, let driver = machine.driver else {
             return add(step, of: call, at: now + 10 * Duration.millisecond)
         }
@@ -105,12 +107,14 @@ extension Simulation {
         call.attempt += 1
         call.asked = nil
         forwardedCalls[call.id] = call
+
         switch call.call.attempt(leader: driver.core.replica.leader, own: machine.id, now: driver.now) {
         case .answer: try arrive(call, at: machine)
         case .ask(let leader):
             guard let target = self.machine(leader), target.isUp,
                 !network.isCut(from: machine.index, to: target.index)
             else { return try execute(call.call.next(after: .notSent, now: driver.now), call, nil) }
+
             forwardedCalls[call.id]?.asked = (target.index, target.life)
             add(
                 .arrive(member: target.index), of: call,
@@ -120,8 +124,11 @@ extension Simulation {
         }
     }
 
+    /// Ends the attempt if its connection is broken, its deadline has passed or the leader has changed. Otherwise the
+    /// member keeps waiting.
     private func inspect(_ call: ForwardedCall, _ driver: MemberDriver) throws(Violation) {
         guard let asked = call.asked else { return }
+
         let target = machines[asked.member]
         let isBroken =
             !target.isUp || target.life != asked.life || isCut(call, asked.member) && random.chance(oneIn: 8)
@@ -138,12 +145,12 @@ extension Simulation {
         network.isCut(from: call.member, to: other) || network.isCut(from: other, to: call.member)
     }
 
-    /// - Parameter answered: the leader's error, if it answered with one.
+    /// - Parameter answered: the leader's error, if it responded with one.
     private func execute(_ step: LeaderCall.Step, _ call: ForwardedCall, _ answered: RequestError?) throws(Violation) {
         let repeats = options.bug == .repeatChange && step == .fail(.connectionLost)
         switch repeats ? .retry : step {
         case .retry:
-            // Later answers to this attempt are ignored.
+            // Later responses to this attempt are ignored.
             forwardedCalls[call.id]?.attempt += 1
             guard let next = forwardedCalls[call.id] else { return }
             add(.attempt, of: next, at: now + LeaderCall.retryNanoseconds)
@@ -170,6 +177,7 @@ extension Simulation {
             return add(.arrive(member: machine.index), of: call, at: now + 10 * Duration.millisecond)
         }
         driver.now = machine.clock.now(at: now)
+
         if case .leases(let ids) = call.body {
             do throws(RequestError) {
                 try leaseResponses(driver).begin(
@@ -179,9 +187,11 @@ extension Simulation {
                 return respond(to: call, .failure(error), from: machine)
             }
         }
+
         if options.bug == .earlyRenewal, call.call.request == .leaseRenew {
             return try goOn(call.id, call.attempt, .readable, at: machine, driver)
         }
+
         let waiter = SimulatedRequests.Waiter.leader(call.id, attempt: call.attempt)
         switch machine.front?.pending.read(for: waiter, through: OwnerPath(driver: driver), now: driver.now) {
         case .now: try goOn(call.id, call.attempt, .readable, at: machine, driver)
@@ -228,6 +238,7 @@ extension Simulation {
         let step = proposal.next(
             isLeader: driver.core.replica.leader == machine.id, membershipSituation(machine, driver))
         forwardedCalls[call.id]?.proposal = proposal
+
         switch step {
         case .refuse(let error): respond(to: call, .failure(error), from: machine)
         case .checkAgain:
@@ -244,10 +255,11 @@ extension Simulation {
         }
     }
 
-    /// Sends the leader's answer back. A broken connection loses it, which the step `look` notices.
+    /// Sends the leader's response back. A broken connection loses it, which the step `look` notices.
     private func respond(to call: ForwardedCall, _ result: Result<Bytes, RequestError>, from machine: Machine) {
         guard machine.index != call.member else { return add(.answered(result), of: call, at: now) }
         guard !isCut(call, machine.index) else { return }
+
         let breaks = phase == .safety && random.chance(oneIn: options.bug == .repeatChange ? 2 : 20)
         add(
             breaks ? .broken : .answered(result), of: call,

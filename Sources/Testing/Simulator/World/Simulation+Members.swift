@@ -9,11 +9,14 @@ import MartletStateMachine
 extension Simulation {
     // MARK: Starts and ends
 
+    /// Starts a process on a machine that is down. A failed start is a violation unless an injected fault explains it.
     func start(_ machine: Machine) throws(Violation) {
         guard machine.status == .down, !machine.isBroken else { return }
+
         machine.beginLife()
         machine.options.replica.firstContext = UInt64(machine.life) << 32
         machine.options.replica.nonce = random.next() | 1
+
         do {
             switch try open(machine) {
             case .serves(let core):
@@ -40,17 +43,20 @@ extension Simulation {
             queue.add(.start(member: machine.index), at: now + time(50_000_000..<1_000_000_000))
             return
         }
+
         guard let driver = machine.driver else { return }
         let core = driver.core
         if core.recovery.tornBytes > 0 { counters.tornTails += 1 }
         trace.note(
             .start, time: now, member: machine.index, UInt64(machine.life), core.store.appliedIndex.rawValue,
             core.replica.lastIndex.rawValue)
+
         noteRecovery(machine, core)
         if phase != .restoration { try checkRestart(machine, core) }
         if options.comparesAtStart, phase != .restoration, try differsAtStart(machine, core) {
             return giveUpStore(of: machine)
         }
+
         machine.simulatedWatches.map { _ in scheduleTick(machine) }
         openLinks(of: machine)
         if phase != .restoration { try beginPublication(machine, core) }
@@ -81,9 +87,11 @@ extension Simulation {
         trace.note(losesPower ? .powerLoss : .crash, time: now, member: machine.index, UInt64(machine.life))
         counters.crashes += 1
         if losesPower { counters.powerLosses += 1 }
+
         abandonRequests(at: machine)
         breakWatches(at: machine)
         breakTransfers(of: machine)
+
         machine.die(losesPower: losesPower)
         breakConnections(to: machine)
         queue.add(.start(member: machine.index), at: now + delay)
@@ -105,13 +113,16 @@ extension Simulation {
         guard machine.isHarmed || machine.isDiskFull || machine.isRecordFlipped else {
             throw Violation("stop", "member \(machine.id.rawValue) stops without a fault: \(reason)")
         }
+
         machine.isHarmed = false
         counters.diskStops += 1
+
         // A large store detects its damage only after it has started. Sometimes the operator then notices the error and
         // replaces the member.
         if options.actsLarge, isRefusal(of: machine, reason), !options.repairs, random.chance(oneIn: 2) {
             return giveUpStore(of: machine)
         }
+
         if options.repairs, isRefusal(of: machine, reason) { machine.needsRepair = true }
         kill(
             machine, losesPower: options.losesPower && random.chance(oneIn: 2),
@@ -127,15 +138,19 @@ extension Simulation {
 
     func resume(_ machine: Machine) throws(Violation) {
         guard machine.status == .paused else { return }
+
         trace.note(.resume, time: now, member: machine.index, UInt64(machine.life))
         machine.status = .running
         if machine.deafSince != nil { machine.deafSince = now }
+
         let events = machine.heldEvents
         machine.heldEvents = []
         for event in events { hand(machine, event) }
+
         let requests = machine.front?.held ?? []
         machine.front?.held = []
         for request in requests { try arrive(request, at: machine) }
+
         scheduleTick(machine)
         schedule(machine)
     }
@@ -147,10 +162,12 @@ extension Simulation {
         machine.scheduled[turn.rawValue] = false
         // A suspended process does nothing. `resume` schedules its turns again.
         guard machine.status == .running, let driver = machine.driver else { return }
+
         driver.now = machine.clock.now(at: now)
         driver.storeFreeBytes = machine.backend.freeBytes
         driver.isApplyStalled = now < machine.readsHangUntil
         machine.simulatedWatches?.isDiskStalled = driver.isApplyStalled
+
         do throws(MemberStop) {
             if turn == .watch {
                 do throws(StoreError) { try machine.simulatedWatches?.turn(now: driver.now) } catch {
@@ -165,6 +182,7 @@ extension Simulation {
             try absorbDying(machine, driver)
             return try stop(machine, error)
         }
+
         trace.mix(UInt64(turn.rawValue) << 8 | UInt64(machine.index))
         if turn == .tick { scheduleTick(machine) }
         try absorb(machine)
@@ -192,6 +210,7 @@ extension Simulation {
         queue.add(.turn(member: machine.index, life: machine.life, .tick), at: time)
     }
 
+    /// Draws the time until a scheduled turn runs, in nanoseconds.
     private func latency(_ machine: Machine, _ driver: MemberDriver, _ turn: MemberTurn) -> UInt64 {
         switch turn {
         case .replica, .tick: return time(2_000..<100_000)
@@ -201,6 +220,7 @@ extension Simulation {
             if let slow = machine.slowSyncNanoseconds, driver.logInbox.contains(where: { $0.batch?.mustSync == true }) {
                 return time(slow - slow / 10..<slow + slow / 10)
             }
+
             let isStall = phase == .safety && options.stallOneIn > 0 && random.chance(oneIn: options.stallOneIn)
             guard isStall else { return time(options.syncNanosecondsMin..<options.syncNanosecondsMax) }
             counters.stalls += 1
@@ -222,17 +242,20 @@ extension Simulation {
         let output = driver.output
         driver.output = MemberDriver.Output()
         if phase == .restoration { return absorbRestored(machine, driver, output) }
+
         for index in output.attempted { durability.attempted(machine.id, from: index) }
         for entries in output.synced { durability.synced(machine.id, entries) }
         for proposal in output.internalProposals {
             history.propose(proposal.id, Request(internal: proposal.payload), payload: proposal.payload)
         }
+
         if let index = output.alteredAt { noteAlteration(machine, index) }
         for suspect in output.accused {
             trace.note(.accuse, time: now, member: machine.index, suspect.member.rawValue, suspect.newest.rawValue)
             try consistency.accused(suspect)
         }
         counters.logReads += output.logReads
+
         let replica = driver.core.replica
         if replica.isLeader { recovery.led(through: EntryID(term: replica.term, index: replica.lastIndex)) }
         recovery.knows(machine.id, committed: replica.committed)
@@ -240,11 +263,14 @@ extension Simulation {
             if !isPair(machine.id, message.to) { try recovery.sent(message) }
             send(message, from: machine)
         }
+
         for applied in output.applied { try absorb(applied, machine, driver) }
         for dropped in output.dropped {
             try history.refuse(dropped.id)
             try end(dropped.id, .failed(RequestError(dropped.error)), at: machine)
         }
+
+        // A member that has lost its log is expected to find entries missing.
         if let fault = output.faults.first(where: { !machine.isForgetful || !$0.isLossOfLog }) {
             throw Violation(
                 "faults", "a message proves to member \(machine.id.rawValue) that entries were lost: \(fault)")
@@ -254,14 +280,16 @@ extension Simulation {
             machine.appliedTurns += 1
             try checkState(machine, driver.core, withDigest: machine.appliedTurns % 8 == 0)
         }
+
         for context in output.readable { try end(context, .readable, at: machine) }
         for context in output.refused { try end(context, .failed(.timeout), at: machine) }
+
         if machine.isRemoved { retire(machine) }
         if machine.isUp, let loss = driver.end, loss.isLossOfLog { restart(machine, after: loss) }
     }
 
     /// Records the effects that a process had on its disk and on other members before it died within a turn. Its unsent
-    /// answers and messages are lost.
+    /// responses and messages are lost.
     private func absorbDying(_ machine: Machine, _ driver: MemberDriver) throws(Violation) {
         for index in driver.output.attempted { durability.attempted(machine.id, from: index) }
         for entries in driver.output.synced { durability.synced(machine.id, entries) }
@@ -277,32 +305,37 @@ extension Simulation {
         let id = applied.result.requestID
         let isSecret = applied.isSecret
         if isSecret { try consistency.kept(machine.id) }
+
         let isNew = try history.apply(
             entry, id: id, seenTerm: driver.core.replica.term, checksResponse: !isSecret && machine.wrongSince == nil
         ) { request in
             Response(applied.result.outcome, to: request)
         }
+
         if isNew {
             try durability.committed(entry, configurations.suffix(3), counts: recovery.counts)
             recovery.committed(EntryID(term: entry.term, index: entry.index))
             try noteCommitted(entry, id: id)
             try noteConfiguration(applied)
         }
+
         trace.note(
             .apply, time: now, member: machine.index, entry.index.rawValue, entry.term.rawValue,
             UInt64(history.revision(at: entry.index)))
         if entry.kind.changesConfiguration {
             try changeApplied(applied, at: machine)
         }
-        // An answer that may be wrong is not checked. The client gets a timeout.
+
+        // A response that may be wrong is not checked. The client gets a timeout.
         let isKept = isSecret || machine.wrongSince != nil
         try end(id, isKept ? .failed(.timeout) : .applied(applied.result.outcome), at: machine)
     }
 
-    /// Tells the lease checker about an entry that is applied for the first time.
+    /// Updates the checkers of leases and alarms, and the counters, for an entry that is applied for the first time.
     private func noteCommitted(_ entry: Entry, id: UInt64) throws(Violation) {
         guard entry.kind == .normal, let request = history.request(id) else { return }
         guard history[entry.index]?.answer.authError == nil else { return }
+
         switch request {
         case .revoke(let lease):
             if id >> 48 == 0 {
@@ -324,9 +357,11 @@ extension Simulation {
         let replica = driver.core.replica
         replica.inspect { machine.witness.check($0) }
         if driver.hasBegun { replica.checkInvariants() }
+
         noteLoneliness(machine, replica)
         let isNewLeader = try election.check(machine.id, term: replica.term, isLeader: replica.isLeader)
         guard isNewLeader else { return }
+
         trace.note(.lead, time: now, member: machine.index, replica.term.rawValue, replica.lastIndex.rawValue)
         try replica.inspect { (raft) throws(Violation) in
             try LeaderCompletenessChecker.check(
@@ -342,6 +377,7 @@ extension Simulation {
         if replica.isSoleVoter { election.setLonely(machine.id, term: nil) }
         guard let since = machine.deafSince, options.preVote, !replica.isSoleVoter, now > since + 6 * Duration.second
         else { return }
+
         machine.deafSince = nil
         election.setLonely(machine.id, term: replica.term)
     }
@@ -356,6 +392,7 @@ extension Simulation {
                 "member \(machine.id.rawValue) has applied \(applied.rawValue), but has committed only "
                     + "\(core.replica.commit.rawValue)")
         }
+
         guard applied >= history.foundation, machine.wrongSince == nil else { return }
         trace.mix(UInt64(store.stateHash))
         try revisions.check(

@@ -6,7 +6,7 @@ import MartletStateMachine
 import MartletWire
 import Synchronization
 
-/// A membership change that the operator has requested and that has no answer yet.
+/// A membership change that the operator has requested and that has no response yet.
 struct PendingChange {
     /// The identity of the request. The leader may make more than one proposal for it.
     var id: UInt64
@@ -17,7 +17,7 @@ struct PendingChange {
 
 /// Changes the membership. The operator asks any member, and the leader decides (`MembershipProposal`).
 extension Simulation {
-    /// A member's URL contains its number.
+    /// Derives a new member's ID from its peer URL, which contains the index of its machine.
     static let addresses = MembershipProposal.Addresses(
         normalize: { $0 },
         makeIdentity: { urls in
@@ -29,6 +29,7 @@ extension Simulation {
         guard let leader = machines.first(where: { $0.status == .running && $0.driver?.isLeader == true }),
             let driver = leader.driver
         else { return }
+
         let members = driver.core.stateMachine.published.withLock { $0.members }
         guard let (request, message) = drawChange(members) else { return }
         try ask(for: request, message, at: leader)
@@ -40,14 +41,17 @@ extension Simulation {
         let machine = running.isEmpty ? leader : running[random.next(in: 0..<running.count)]
         guard let driver = machine.driver else { return }
         driver.now = machine.clock.now(at: now)
+
         nextRequestID += 1
         pendingChange = PendingChange(id: nextRequestID, member: machine.index, askedAt: now)
         trace.note(.change, time: now, member: machine.index, message.id, 0, 0, Self.word(request))
+
         let proposal = MembershipProposal(request, message, addresses: Self.addresses)
         if driver.raft.leader == .none, let error = proposal.refusalWithoutLeader(membershipSituation(machine, driver))
         {
             return try respondToChange(nextRequestID, .failure(error))
         }
+
         let call = LeaderCall(request, deadline: driver.now + SimulatedRequests.timeoutNanoseconds)
         try begin(ForwardedCall(nextRequestID, call, .change(message), from: machine))
     }
@@ -68,15 +72,17 @@ extension Simulation {
             driver.core.stateMachine.published.withLock { $0.table }, own: machine.id, lastIndex: replica.lastIndex,
             match: Dictionary(uniqueKeysWithValues: replica.progress.map { ($0.member, $0.progress.match) }))
         situation.isStrict = options.checksChangesStrictly
+
         for other in machines where other.isUp {
             guard let age = network.connectionAge(from: other.index, to: machine.index, now: now) else { continue }
             situation.noteConnection(with: other.id, ageNanoseconds: age)
         }
+
         if replica.isLeader, options.bug != .trustAbsent { situation.noteAbsent(replica.recoveringMembers) }
         return situation
     }
 
-    /// Gives the operator the answer to a membership change.
+    /// Gives the operator the response to a membership change.
     func respondToChange(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         if case .failure(let error) = result { try answers.changeFailed(id, error) }
         if case .failure(.membership(.unhealthy)) = result { counters.strictRefusals += 1 }
@@ -89,17 +95,20 @@ extension Simulation {
             let (id, host) = (members[random.next(in: 0..<members.count)].id, random.next(in: 0..<4))
             return (.memberUpdate, MemberRequest(id: id.rawValue, peerURLs: ["http://moved\(host):2380"]))
         }
+
         if let learner = members.first(where: \.isLearner), let machine = machine(learner.id) {
             let request = MemberRequest(id: learner.id.rawValue)
             if random.chance(oneIn: 6) { return (.memberRemove, request) }
             return machine.isUp ? (.memberPromote, request) : nil
         }
+
         let voters = members.filter { !$0.isLearner }
         if let spare = machines.first(where: { $0.status == .absent }), voters.count < 6, !random.chance(oneIn: 4) {
             // Most new members start as learners.
             let isLearner = !random.chance(oneIn: 4)
             return (.memberAdd, MemberRequest(peerURLs: Self.member(spare.index).peerURLs, isLearner: isLearner))
         }
+
         guard voters.count > 2 else { return nil }
         return (.memberRemove, MemberRequest(id: voters[random.next(in: 0..<voters.count)].id.rawValue))
     }
@@ -110,6 +119,7 @@ extension Simulation {
             let request = applied.entry.payload.withUnsafeBytes({ MemberChange(decoding: $0) })
         else { return }
         try answers.changeTaken(request.requestID)
+
         var (voters, learners) = (configuration.voters, configuration.learners)
         switch request.change {
         case .add(let member, _): if member.isLearner { learners.append(member.id) } else { voters.append(member.id) }
@@ -127,6 +137,7 @@ extension Simulation {
             machine(id)?.peerURLs = urls
             return
         }
+
         configurations.append(ConfigurationState(voters: voters, learners: learners))
         configurationIndex = applied.entry.index
     }
@@ -142,6 +153,7 @@ extension Simulation {
     func changeApplied(_ applied: MemberDriver.AppliedEntry, at machine: Machine) throws(Violation) {
         let request = applied.entry.payload.withUnsafeBytes { MemberChange(decoding: $0) }
         guard let request, case .response = applied.result.outcome else { return }
+
         machine.updateNote()
         if case .remove(let id) = request.change, id == machine.id { machine.isRemoved = true }
         if case .add(let member, _) = request.change, let added = self.machine(member.id), added.status == .absent {
@@ -157,10 +169,12 @@ extension Simulation {
     /// Ends a member that has applied its own removal. It does not start again.
     func retire(_ machine: Machine) {
         guard machine.isRemoved, machine.isUp else { return }
+
         trace.note(.removed, time: now, member: machine.index, machine.id.rawValue)
         abandonRequests(at: machine)
         breakWatches(at: machine)
         breakTransfers(of: machine)
+
         machine.die(losesPower: false)
         machine.status = .removed
         election.setLonely(machine.id, term: nil)

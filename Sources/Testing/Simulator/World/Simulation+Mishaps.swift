@@ -6,10 +6,10 @@ import MartletPrimitives
 import MartletRaftCore
 import MartletStateMachine
 
-/// The last phase of some runs: an ordinary mishap befalls the cluster that the run has left, and the members must start
-/// without losing more than the operator has given up.
+/// The last phase of some runs. An ordinary operating accident happens to the cluster, and the members must start
+/// without losing more writes than the operator has given up.
 ///
-/// A mishap can make a second history, so the checkers that follow one take no part, as in a restoration.
+/// A mishap can create a second history, so the checkers that assume a single history are off, as in a restoration.
 extension Simulation {
     enum Mishap: CaseIterable, Sendable {
         /// A member boots without its disk, recovers, acknowledges writes, and later gets the old disk back.
@@ -28,7 +28,8 @@ extension Simulation {
         case wrongDonor
         /// The operator removes a sound member while another recovers.
         case hastyRemoval
-        /// One of two members is forced, and later boots without its disk beside the other one.
+        /// One of two members runs with `--force-new-cluster`, and later boots without its disk beside its outdated
+        /// partner.
         case stalePartner
         /// A member of a cluster with join tokens loses its key.
         case lostKey
@@ -41,12 +42,14 @@ extension Simulation {
         let first: Int = random.next(in: 0..<members.count)
         let voters: [Machine] = (members[first...] + members[..<first]).filter { configuration.voters.contains($0.id) }
         guard voters.count >= 2 else { return }
+
         beginPhase(.restoration)
         stopAll()
         for machine in members { machine.flags.repairs = true }
         for machine in members { try bringBack(machine) }
         _ = try write(count: random.next(in: 1..<10))
         try settle()
+
         let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey].contains(mishap)
         switch voters.count == 2 && !suitsPair ? .halfOfPair : mishap {
         case .missingMount: try missMount(voters)
@@ -65,19 +68,26 @@ extension Simulation {
     private func missMount(_ voters: [Machine]) throws(Violation) {
         let victim: Machine = voters[0]
         let laggards: [Machine] = Array(voters[1...].prefix((voters.count - 1) / 2))
+
+        // The victim boots on an empty disk, and recovers from the other members.
         leaveOut([victim])
         let (fileSystem, backend, note) = (victim.fileSystem, victim.backend, victim.note)
         emptyDisk(of: victim)
         try recover(victim)
+
+        // The laggards miss some writes, which therefore depend on the victim's new disk.
         leaveOut(laggards)
         _ = try write(count: random.next(in: 1..<20))
         let revision: Int64 = newestRevision
         stopAll()
         try pass(seconds: 5)
+
+        // The old disk returns. The victim and the laggards all lack those writes, so they must not elect a leader.
         (victim.fileSystem, victim.backend, victim.note) = (fileSystem, backend, note)
         counters.oldDisks += 1
         for machine in laggards + [victim] { try bringBack(machine) }
         try pass(seconds: 10)
+
         for machine in voters { try bringBack(machine) }
         try expect(voters, keep: revision)
     }
@@ -87,11 +97,13 @@ extension Simulation {
         _ = try write(count: random.next(in: 1..<20))
         stopAll()
         try pass(seconds: 5)
+
         let victims: [Machine] = Array(voters.prefix((voters.count + 1) / 2))
         let running: [Machine] = Array(voters.prefix(random.next(in: voters.count / 2 + 1..<voters.count + 1)))
         for machine in victims { deleteSegments(of: machine) }
         for machine in running { try bringBack(machine) }
         try pass(seconds: 3)
+
         let revision: Int64 = newestRevision
         for machine in victims {
             try? machine.lostLog.acceptLoss()
@@ -100,6 +112,7 @@ extension Simulation {
             if random.chance(oneIn: 3) { kill(machine, losesPower: true, delay: time(0..<Duration.second)) }
             try pass(seconds: [0, 0, 10][random.next(in: 0..<3)])
         }
+
         try expect(running, keep: revision)
     }
 
@@ -107,14 +120,16 @@ extension Simulation {
         let victim: Machine = voters[0]
         let revision: Int64 = newestRevision
         let isFirstUp: Bool = random.chance(oneIn: 2)
+
         if isFirstUp { stopAll() } else { leaveOut([victim]) }
         emptyDisk(of: victim)
         var founder: ClusterMember = Self.member(victim.index)
         founder.peerURLs = victim.peerURLs
         victim.flags.cluster = .new(clusterID: Self.otherClusterID, members: [founder])
         try bringBack(victim)
+
         if isFirstUp {
-            // One host of the old cluster has no leader, and is no evidence against the new one.
+            // A single member of the old cluster has no leader, so its call must not stop the new cluster.
             try bringBack(voters[1])
             try pass(seconds: 5)
             guard victim.isUp else {
@@ -122,9 +137,10 @@ extension Simulation {
             }
             for machine in voters { try bringBack(machine) }
             try pass(seconds: 10)
-            // A service manager starts it again.
+            // A service manager restarts the victim.
             try bringBack(victim)
         }
+
         guard victim.driver?.core.identity.clusterID != Self.otherClusterID else {
             throw Violation("mishap", "member \(victim.id.rawValue) serves an empty store beside its cluster")
         }
@@ -139,11 +155,13 @@ extension Simulation {
         copy.backend = original.backend.copy()
         copy.note = original.note
         copy.keys = original.keys
-        // With a token and a name of its own, it is refused also while the original is down.
+
+        // A copy with a token and a name of its own must be refused even while the original is down.
         if random.chance(oneIn: 2) {
             copy.flags.joiningName = "another"
             leaveOut([original])
         }
+
         guard case .refuses? = try? open(copy) else {
             throw Violation("mishap", "a copy of member \(original.id.rawValue) starts beside its cluster")
         }
@@ -154,7 +172,7 @@ extension Simulation {
         let revision: Int64 = newestRevision
         stopAll()
         try armForce(of: survivor)
-        // The flag stays in the settings.
+        // The flag stays in the settings, so the second start has it too.
         for _ in 0..<2 {
             try bringBack(survivor)
             try expect([survivor], keep: revision)
@@ -163,15 +181,17 @@ extension Simulation {
     }
 
     private func loseLog(of victim: Machine, among voters: [Machine]) throws(Violation) {
-        // The record of the two voters follows a leader's first tick.
+        // A leader records that the cluster has two voters only after its first tick.
         try pass(seconds: 5)
         _ = try write(count: random.next(in: 1..<10))
         let revision: Int64 = newestRevision
+
         let allRestart: Bool = random.chance(oneIn: 2)
         let isEmptied: Bool = random.chance(oneIn: 2)
         leaveOut(allRestart ? voters : [victim])
         if isEmptied { emptyDisk(of: victim) } else { deleteSegments(of: victim) }
         if !isEmptied, random.chance(oneIn: 2) { deleteSideFiles(of: victim) }
+
         for machine in voters[1...] { try bringBack(machine) }
         if voters.count == 2, allRestart, isEmptied { try expectWait(of: victim) } else { try recover(victim) }
         if voters.count == 2 { counters.pairRecoveries += 1 }
@@ -184,12 +204,14 @@ extension Simulation {
         try force(victim)
         victim.flags.forceNewCluster = false
         emptyDisk(of: victim)
+
         try bringBack(voters[1])
         try expectWait(of: victim)
         try expect(voters, keep: 0)
     }
 
-    /// Checks that an empty member of two is refilled by a partner that has restarted only at the operator's command.
+    /// Checks that an empty member of a pair waits for the operator's command before it takes the data of a partner
+    /// that has restarted, because that partner may be stale.
     private func expectWait(of victim: Machine) throws(Violation) {
         victim.isForgetful = true
         for _ in 0..<2 {
@@ -200,6 +222,7 @@ extension Simulation {
                 throw Violation("mishap", "a partner that may be stale refills member \(victim.id.rawValue)")
             }
         }
+
         try wait("a recovery's beginning") { victim.driver?.raft.isRecovering == true }
         try? victim.lostLog.acceptLoss()
         hand(victim, .acceptLoss)
@@ -216,7 +239,7 @@ extension Simulation {
         machine.flags.forceNewCluster = true
     }
 
-    /// Removes the markers and the note, as the loss of the log's folder does.
+    /// Removes the start markers and the repair note, as the loss of the log's directory does.
     private func deleteSideFiles(of machine: Machine) {
         for marker in StartMarker.allCases { try? machine.markers.clear(marker) }
         machine.note = nil
@@ -230,13 +253,15 @@ extension Simulation {
         try wait("a recovery") { !machine.isForgetful }
     }
 
-    /// Checks that the members go on together, and that no leader lacks the revision.
+    /// Checks that the members elect a leader which has `revision`, and that all of them keep running and apply new
+    /// writes.
     func expect(_ members: [Machine], keep revision: Int64) throws(Violation) {
         try wait("a leader") { running.contains { $0.1.core.replica.isReadyLeader } }
         for (machine, driver) in running
         where driver.core.replica.isReadyLeader && driver.core.store.currentRevision < revision {
             throw Violation("mishap", "member \(machine.id.rawValue) leads without revision \(revision)")
         }
+
         _ = try write(count: 3)
         try wait("all members") { members.allSatisfy { $0.isLeftOut || $0.isUp && !$0.isForgetful } }
         try settle()

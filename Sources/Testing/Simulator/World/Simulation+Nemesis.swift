@@ -17,9 +17,11 @@ extension Simulation {
         queue.add(.nemesis, at: now + time(1_000_000..<2 * options.nemesisNanoseconds))
     }
 
+    /// Injects one random fault of the kinds that this run allows, and schedules the next one.
     func disturb() throws(Violation) {
         guard phase == .safety else { return }
         scheduleNemesis()
+
         let possible = disturbances
         guard !possible.isEmpty else { return }
         let machine = machines[random.next(in: 0..<machines.count)]
@@ -79,6 +81,7 @@ extension Simulation {
     /// Cuts off one member, or cuts the cluster into two sides.
     private func partition() {
         guard machines.count > 1 else { return }
+
         var side = Set<Int>()
         if random.chance(oneIn: 2) {
             // Cutting off the leader has a greater effect.
@@ -87,6 +90,7 @@ extension Simulation {
         } else {
             for index in machines.indices where random.chance(oneIn: 2) { side.insert(index) }
         }
+
         var links: [(from: Int, to: Int)] = []
         for a in machines.indices {
             for b in machines.indices where side.contains(a) != side.contains(b) { links.append((a, b)) }
@@ -104,6 +108,7 @@ extension Simulation {
 
     private func cut(_ links: [(from: Int, to: Int)]) {
         guard !links.isEmpty else { return }
+
         counters.partitions += 1
         trace.note(.cut, time: now, UInt64(faults.count), UInt64(links.count))
         network.cut(links)
@@ -130,6 +135,7 @@ extension Simulation {
         guard !faults[fault].isOver else { return }
         faults[fault].isOver = true
         trace.note(.heal, time: now, UInt64(fault))
+
         switch faults[fault].kind {
         case .cut(let links):
             network.heal(links)
@@ -144,6 +150,7 @@ extension Simulation {
 
     private func clog() {
         guard machines.count > 1 else { return }
+
         let from = random.next(in: 0..<machines.count)
         let nanoseconds = time(50_000_000..<3_000_000_000)
         for to in machines.indices where to != from && random.chance(oneIn: 2) {
@@ -195,6 +202,7 @@ extension Simulation {
         let nanoseconds =
             random.chance(oneIn: 6) ? time(10_000_000_000..<16_000_000_000) : time(20_000_000..<2_000_000_000)
         let leader = machines.first { $0.driver?.isLeader == true } ?? machine
+
         counters.stalledReads += 1
         for machine in [[machine], [leader], machines][random.next(in: 0..<3)] where machine.readsHangUntil <= now {
             trace.note(.disk, time: now, member: machine.index, nanoseconds / 1_000_000, 0, 0, "reads")

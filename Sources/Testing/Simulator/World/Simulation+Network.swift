@@ -45,9 +45,11 @@ extension Simulation {
         durability.sent(message)
         guard let receiver = machine(message.to), receiver !== sender else { return }
         if message.type == .snapshot { return beginTransfer(message, from: sender, to: receiver) }
+
         var times = network.arrivals(from: sender.index, to: receiver.index, now: now, type: message.type)
         // This planted bug needs lost proposals even when there are no network faults.
         if options.bug == .forgetForwarded, message.type == .propose, random.chance(oneIn: 8) { times = [] }
+
         var envelope = Envelope(
             from: sender.index, to: receiver.index, life: sender.life, message: network.part(of: message))
         for time in times {
@@ -63,6 +65,7 @@ extension Simulation {
             .drop, time: now, member: envelope.from, UInt64(envelope.to), envelope.message.term.rawValue,
             envelope.message.index.rawValue, envelope.message.type.name)
         if options.bug == .forgetForwarded { pretendReceipt(of: envelope) }
+
         guard random.chance(oneIn: 4) else { return }
         queue.add(
             .unreachable(member: envelope.from, life: envelope.life, peer: envelope.to),
@@ -85,6 +88,7 @@ extension Simulation {
         guard lost.type == .propose, !lost.entries.isEmpty, machines[envelope.from].life == envelope.life else {
             return
         }
+
         var answer = Message(
             type: .propose, to: lost.from, from: lost.to, logTerm: lost.logTerm, context: lost.context)
         (answer.nonce, answer.echo) = (lost.echo, lost.nonce)
@@ -96,8 +100,10 @@ extension Simulation {
         let sender = machines[envelope.from]
         guard receiver.isUp, let driver = receiver.driver else { return lose(envelope) }
         guard driver.core.identity.clusterID == Self.clusterID else { return noteCall(of: receiver, from: sender) }
+
         // The transport rejects messages from members that it knows to be removed.
         if driver.core.stateMachine.published.withLock({ $0.removed.contains(sender.id) }) { return }
+
         trace.note(
             .deliver, time: now, member: envelope.to, UInt64(envelope.from), envelope.message.term.rawValue,
             envelope.message.index.rawValue, envelope.message.type.name)
@@ -116,12 +122,14 @@ extension Simulation {
             hand(sender, .snapshotSent(to: receiver.id, succeeded: false))
             return
         }
+
         if let core = receiver.driver?.core,
             !SnapshotReceiver(of: transfer.message, at: core).needsImage
         {
             hand(receiver, .message(transfer.message))
             return hand(sender, .snapshotSent(to: receiver.id, succeeded: true))
         }
+
         receiver.incomingTransfer = transfers.count
         trace.note(
             .snapshot, time: now, member: sender.index, UInt64(receiver.index),
@@ -132,17 +140,21 @@ extension Simulation {
             at: network.arrival(from: sender.index, to: receiver.index, now: now))
     }
 
+    /// Opens both ends of a snapshot's stream, and draws its faults. Returns nil if the sender cannot send a snapshot.
     private func open(_ message: Message, from sender: Machine, to receiver: Machine) -> SnapshotTransfer? {
         var options = SnapshotOptions()
         options.frameBytes = [300, 2000, 64 << 10][random.next(in: 0..<3)]
+
         // A member with a wrong state sends no snapshot, because the snapshot would spread the wrong state.
         guard sender.wrongSince == nil else { return nil }
+
         let incoming = MemoryBackend()
         guard let reader = try? sender.backend.makeReader(),
             let writer = try? SnapshotWriter(
                 reader: reader, clusterID: Self.clusterID, memberID: sender.id, options: options),
             let restore = try? SnapshotRestore(into: incoming)
         else { return nil }
+
         let mayFail = phase == .safety
         let cuts = mayFail && self.options.cutsSnapshots && random.chance(oneIn: 2)
         let flips = mayFail && self.options.flipsSnapshotBits && random.chance(oneIn: 3)
@@ -162,10 +174,12 @@ extension Simulation {
             queue.add(.snapshotChunk(transfer: number), at: now + 100_000_000)
             return
         }
+
         let isBroken = network.isCut(from: transfer.from, to: transfer.to) || transfer.cutAfter == transfer.chunks + 1
         if isBroken, options.bug == .tornSnapshot, transfer.chunks > 1 {
             return try install(transfer, number)
         }
+
         let next: Bytes?
         do { next = isBroken ? nil : try transfer.writer.nextChunk() } catch {
             guard sender.isRecordFlipped else {
@@ -174,6 +188,7 @@ extension Simulation {
             return fail(number)
         }
         guard let chunk = next else { return isBroken ? fail(number) : try finish(transfer, number) }
+
         transfer.chunks += 1
         var bytes = chunk
         if transfer.flipIn == transfer.chunks {
@@ -182,6 +197,7 @@ extension Simulation {
             bytes = Bytes(array)
             transfer.wasFlipped = true
         }
+
         do throws(SnapshotError) {
             try bytes.withUnsafeBytes { (bytes) throws(SnapshotError) in try transfer.restore.append(bytes) }
         } catch {
@@ -190,15 +206,18 @@ extension Simulation {
             }
             return fail(number)
         }
+
         transfers[number] = transfer
         queue.add(
             .snapshotChunk(transfer: number),
             at: network.arrival(from: transfer.from, to: transfer.to, now: now))
     }
 
+    /// Lets the receiver verify a complete stream, and installs the snapshot if the receiver accepts it.
     private func finish(_ transfer: SnapshotTransfer, _ number: Int) throws(Violation) {
         let receiver = machines[transfer.to]
         guard let header = transfer.restore.header, let driver = receiver.driver else { return fail(number) }
+
         let judge = SnapshotReceiver(of: transfer.message, at: driver.core)
         var refusal = judge.refusal(clusterID: header.clusterID, appliedIndex: header.appliedIndex)
         do throws(SnapshotError) {
@@ -207,6 +226,7 @@ extension Simulation {
             guard transfer.wasFlipped else { throw Violation("snapshot", "a complete stream is refused: \(error)") }
             return fail(number)
         }
+
         switch refusal {
         case nil:
             if transfer.wasFlipped { throw Violation("snapshot", "a stream with a flipped bit is taken for whole") }
@@ -226,22 +246,26 @@ extension Simulation {
         let receiver = machines[transfer.to]
         transfers[number] = nil
         receiver.incomingTransfer = nil
+
         counters.snapshotsInstalled += 1
         let header = transfer.writer.header
         trace.note(
             .install, time: now, member: receiver.index, header.appliedIndex.rawValue, header.appliedTerm.rawValue,
             UInt64(receiver.life))
+
         hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: true))
         hand(receiver, .message(transfer.message))
         abandonRequests(at: receiver)
         breakWatches(at: receiver)
         breakTransfers(of: receiver)
+
         // The process ends cleanly, or crashes in the middle of the installation.
         if random.chance(oneIn: 2) { try? receiver.driver?.core.logWriter.close() }
         let crashes = phase == .safety && options.crashes && random.chance(oneIn: 4)
         let isBefore = crashes && random.chance(oneIn: 2)
         receiver.die(losesPower: crashes && options.losesPower)
         if !isBefore { receiver.replaceStore(by: transfer.backend) }
+
         if crashes {
             queue.add(.start(member: receiver.index), at: now + time(10_000_000..<1_000_000_000))
         } else {
@@ -255,6 +279,7 @@ extension Simulation {
         counters.snapshotsFailed += 1
         trace.note(.snapshotCut, time: now, member: transfer.to, UInt64(number))
         if machines[transfer.to].incomingTransfer == number { machines[transfer.to].incomingTransfer = nil }
+
         let sender = machines[transfer.from]
         if sender.life == transfer.fromLife {
             hand(sender, .snapshotSent(to: machines[transfer.to].id, succeeded: false))

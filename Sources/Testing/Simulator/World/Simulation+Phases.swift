@@ -28,6 +28,7 @@ extension Simulation {
         network.healAll()
         for index in faults.indices { faults[index].isOver = true }
         noteDeafness()
+
         for machine in machines {
             machine.fileSystem.clearFaults()
             machine.freeDisk()
@@ -39,12 +40,14 @@ extension Simulation {
         }
     }
 
+    /// Ends all faults, and runs until a new write is acknowledged and every wrong state has been noticed.
     func runMajority() throws(Violation) {
         beginPhase(.majority)
         try healAll()
         leaveOutMinority()
         for machine in machines where machine.status == .down && !machine.isLeftOut { try start(machine) }
         healedAt = now
+
         let (endTime, endStep) = (now + Self.progressBound, step + Self.phaseStepsMax)
         // Clients get some time to use the members that have just restarted.
         let earliestEnd = now + 2 * Duration.second
@@ -65,6 +68,7 @@ extension Simulation {
         guard !options.changesMembers, !options.hasDamage, options.memberCount > 2, random.chance(oneIn: 2) else {
             return
         }
+
         let first = random.next(in: 0..<options.memberCount)
         for offset in 0..<(options.memberCount - 1) / 2 {
             let machine = machines[(first + offset) % options.memberCount]
@@ -73,10 +77,12 @@ extension Simulation {
         }
     }
 
+    /// Starts all members, runs until they are equal and idle, and compares them with the model.
     func runConvergence() throws(Violation) {
         beginPhase(.convergence)
         for machine in machines { machine.isLeftOut = false }
         for machine in machines where machine.status == .down { try start(machine) }
+
         let (endTime, endStep) = (now + Self.convergenceBound, step + Self.phaseStepsMax)
         while true {
             let goesOn = try advance()
@@ -88,6 +94,7 @@ extension Simulation {
                         + status)
             }
         }
+
         try checkEnd()
     }
 
@@ -96,11 +103,13 @@ extension Simulation {
 
     private func hasConverged() throws(Violation) -> Bool {
         guard clients.allSatisfy({ $0.pending == nil }), history.model.leases.isEmpty else { return false }
+
         let members = finalMembers
         guard members.allSatisfy({ $0.acceptsClients && !$0.isForgetful }) else { return false }
         guard let leader = members.first(where: { $0.driver?.isLeader == true })?.driver?.core.replica else {
             return false
         }
+
         for machine in members {
             guard machine.status == .running, let core = machine.driver?.core, core.replica.leader == leader.id,
                 core.replica.lastIndex == leader.lastIndex, core.store.appliedIndex == leader.lastIndex,

@@ -9,12 +9,12 @@ import Synchronization
 struct Startup {
     let publication: Publication
     let checker: ReadinessChecker
-    /// The number of the current step. Answers and timers of earlier steps are ignored.
+    /// The number of the current step. Responses and timers of earlier steps are ignored.
     var step = 0
     var isProposing = false
 }
 
-/// Carries out the steps of `Publication`, as `Publisher` does in production.
+/// Runs the steps of `Publication`, as `Publisher` does in production.
 extension Simulation {
     func beginPublication(_ machine: Machine, _ core: MemberParts) throws(Violation) {
         let name = Self.member(machine.index).name
@@ -24,6 +24,7 @@ extension Simulation {
             stateMachine: core.stateMachine, name: name, clientURLs: urls, key: machine.keys?.key ?? [])
         let checker = ReadinessChecker(member: machine.id, clientURLs: urls, floor: linearizability.floorIndex)
         machine.front?.startup = Startup(publication: publication, checker: checker)
+
         let first = options.bug == .serveEarly ? publication.afterRead(succeeded: true) : publication.begin()
         try execute(first, at: machine)
     }
@@ -36,11 +37,13 @@ extension Simulation {
     /// Takes the next step after a read or a proposal has ended.
     func continuePublication(_ machine: Machine, step: Int, _ end: RequestEnd) throws(Violation) {
         guard let startup = machine.front?.startup, startup.step == step else { return }
+
         let succeeded =
             switch end {
             case .failed, .applied(.refused): false
             case .readable, .applied: true
             }
+
         let next = startup.isProposing ? startup.publication.afterProposal : startup.publication.afterRead
         try execute(next(succeeded), at: machine)
     }
@@ -50,6 +53,7 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
         let (step, path) = (startup.step + 1, OwnerPath(driver: driver))
         machine.front?.startup?.step = step
+
         // `expireRequests` does nothing once the faults have ended, so reads and proposals get a time limit here.
         var patience = SimulatedRequests.timeoutNanoseconds + Duration.second
         switch next {
@@ -77,6 +81,7 @@ extension Simulation {
             let members = driver.core.stateMachine.published.withLock { $0.members }
             return try startup.checker.check(applied: driver.core.store.appliedIndex, members: members)
         }
+
         queue.add(.publication(member: machine.index, life: machine.life, step: step), at: now + patience)
         schedule(machine)
     }

@@ -17,9 +17,11 @@ extension Simulation {
         let voters = configuration.voters.compactMap { machine($0) }
         let first = random.next(in: 0..<voters.count)
         let victims = (0..<random.next(in: 1..<(voters.count + 1) / 2)).map { voters[(first + $0) % voters.count] }
+
         let known = victims.map { $0.servedIndex ?? LogIndex(.max) }.max() ?? .zero
         guard voters.allSatisfy({ isSound($0) && $0.driver?.core.store.numbers().persistedIndex ?? .zero >= known })
         else { return }
+
         for machine in victims {
             kill(machine, losesPower: false, delay: time(10_000_000..<3_000_000_000))
             trace.note(.damage, time: now, member: machine.index, 0, 0, 0, "wipe")
@@ -36,7 +38,7 @@ extension Simulation {
     }
 
     func removeLog(of machine: Machine) {
-        // Without a store, that would be a wipe.
+        // A member that has never served may have no store yet. Removing its log would amount to wiping its disk.
         guard machine.servedIndex != nil, !machine.isForgetful else { return }
         trace.note(.damage, time: now, member: machine.index, 0, 0, 0, "no log")
         deleteSegments(of: machine)
@@ -65,11 +67,13 @@ extension Simulation {
 
     // MARK: The log
 
-    /// Returns whether the two have been the only voters. One of them may then vote for the other while it recovers.
+    /// Returns whether the two members have ever been the only voters. One of them may then vote for the other while it
+    /// recovers.
     func isPair(_ one: MemberID, _ other: MemberID) -> Bool {
         configurations.contains { $0.voters.sorted() == [one, other].sorted() }
     }
 
+    /// Tells the checkers that the member has lost its log.
     func forget(_ machine: Machine) {
         machine.isForgetful = true
         durability.forgot(machine.id)
@@ -80,12 +84,13 @@ extension Simulation {
     func noteRecovery(_ machine: Machine, _ core: MemberParts) {
         if core.replica.isRecovering {
             forget(machine)
-            // An earlier start may have set the damaged log aside, and failed afterwards.
+            // An earlier start may have moved the damaged log aside, and failed afterwards.
             let isAside = machine.logDamage.flatMap { try? machine.fileSystem.exists($0.path + ".damaged") } == true
             if core.recovery.lossOfLog != nil || isAside { machine.logDamage = nil }
             if options.bug == .voteWhileRecovering { hand(machine, .acceptLoss) }
             if options.bug == .forgetRecovery { try? machine.lostLog.endRecovery() }
         }
+
         if machine.isForgetful { durability.installed(machine.id, through: core.store.appliedIndex) }
     }
 
@@ -100,6 +105,7 @@ extension Simulation {
             !driver.raft.isAcceptingLoss,
             (try? machine.lostLog.endRecovery()) != nil
         else { return }
+
         machine.isForgetful = false
         counters.recoveries += 1
     }
@@ -113,8 +119,10 @@ extension Simulation {
             message.context = Message.vouchContext
         }
         if options.bug == .trustStalePartner, message.context == Message.vouchContext { message.commit = LogIndex(1) }
+
         guard options.bug == .countRecovering else { return message }
-        // The leader hears of no recovery, and the member takes it for informed.
+        // The recovery is hidden from the leader. The leader's messages are forged, so that the recovering member
+        // believes that the leader knows of it.
         let receiver = machine(message.to)
         let isTold = message.type.isFromLeader && receiver?.driver?.raft.isRecovering == true
         message.recovery = isTold ? receiver?.options.replica.nonce ?? 0 : 0
@@ -127,10 +135,12 @@ extension Simulation {
     /// Makes one attempt to get another member's image. Returns whether the machine can start.
     func repair(_ machine: Machine) throws(Violation) -> Bool {
         guard let rules = try? RepairRules(logDirectory: Machine.logDirectory, machine.fileSystem) else { return false }
+
         let donor = machines[random.next(in: 0..<machines.count)]
         guard donor.status == .running, donor.wrongSince == nil, !donor.isRecordFlipped,
             !network.isCut(from: donor.index, to: machine.index), let reader = try? donor.backend.makeReader()
         else { return false }
+
         let image = MemoryBackend()
         var refusal: RepairRules.RepairRefusal?
         do {
@@ -142,8 +152,10 @@ extension Simulation {
             guard last.index > .zero else { return false }
             _ = try restore.finish { refusal = rules.accept(&$0, last: last, bootstrap: 0) }
         } catch { throw Violation("snapshot", "an undamaged store cannot be copied: \(error)") }
+
         if refusal == .tooOld { return false }
         if let refusal { throw Violation("snapshot", "a sound image is refused for a repair: \(refusal)") }
+
         trace.note(.install, time: now, member: machine.index, 0, 0, UInt64(machine.life), "repair")
         counters.repairs += 1
         machine.replaceStore(by: image)

@@ -7,8 +7,8 @@ import MartletStateMachine
 import MartletWire
 import Synchronization
 
-/// The requests of clients at the members that received them. `MemberCore` makes the decisions, as in production; this
-/// code carries them out.
+/// The requests of clients at the members that received them. `MemberCore` makes the decisions, as in production, and
+/// this code executes them.
 extension Simulation {
     /// Delivers a request to a member. A suspended process gets it when it continues.
     func arrive(_ id: UInt64, at machine: Machine) throws(Violation) {
@@ -17,13 +17,16 @@ extension Simulation {
             machine.front?.held.append(id)
             return
         }
+
         driver.now = machine.clock.now(at: now)
         if let error = refusal(of: asked.kind, driver) { return try fail(id, error) }
+
         switch asked.kind {
         case .write(let request, _):
             let caller = driver.permissions.caller(named: clients[asked.client].user)
             let payload = request.payload(id: id, by: options.bug == .writeAsCluster ? .cluster : caller)
             if try !admits(id, payload, machine, driver) { break }
+
             history.propose(id, request, payload: payload, by: caller)
             let error = machine.front?.pending.propose(
                 Proposal(id: id, payload: payload), for: .client(id), through: OwnerPath(driver: driver),
@@ -42,6 +45,7 @@ extension Simulation {
             try forward(id, .leaseTimeToLive, LeaseTimeToLiveRequest(id: lease).encoded(), from: machine, driver)
         case .leaseList: try forward(id, .leaseLeases, Bytes(), from: machine, driver)
         }
+
         schedule(machine)
     }
 
@@ -77,7 +81,7 @@ extension Simulation {
             hasLeader: driver.core.replica.leader != .none)
     }
 
-    /// Carries out `SpaceAdmission`, as `WriteAdmission` does in production.
+    /// Runs `SpaceAdmission`, as `WriteAdmission` does in production. Returns whether the write may be proposed.
     private func admits(_ id: UInt64, _ payload: Bytes, _ machine: Machine, _ driver: MemberDriver) throws(Violation)
         -> Bool
     {
@@ -85,6 +89,7 @@ extension Simulation {
         let verdict = machine.front?.admission.judge(
             id, growth: growth, liveBytes: driver.liveBytes, quota: driver.options.quota,
             isFull: driver.published.hasNoSpaceAlarm || driver.isDiskFull)
+
         switch verdict {
         case .admitted, nil: return true
         case .refused: try fail(id, .noSpace)
@@ -92,6 +97,7 @@ extension Simulation {
             driver.refusedGrowth = growth
             if proposesAlarm { try raiseNoSpace(machine, driver) }
         }
+
         counters.noSpaceRefusals += 1
         return false
     }
@@ -102,6 +108,7 @@ extension Simulation {
         let proposal = Proposal.request(
             id: nextRequestID, fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: alarm.body)
         history.propose(proposal.id, Request(internal: proposal.payload), payload: proposal.payload)
+
         let error = machine.front?.pending.propose(
             proposal, for: .admission, through: OwnerPath(driver: driver), now: driver.now)
         if let error { try end(.admission, .failed(error), at: machine) }
@@ -128,9 +135,9 @@ extension Simulation {
         watchBacklog(machine)
     }
 
-    /// Ends the requests whose time is over, at every tick of the member. Does nothing while there are no faults and a
-    /// leader is known, so that `ResponseChecker` sees whether the owners answer by themselves. An election can outlast a
-    /// request even without faults, and then only the timeout ends a write that the old leader has received.
+    /// Fails the requests that have timed out, at every tick of the member. Does nothing while there are no faults and
+    /// a leader is known, so that `ResponseChecker` sees whether the owners respond by themselves. An election can
+    /// outlast a request even without faults, and then only the timeout ends a write that the old leader has received.
     func expireRequests(_ machine: Machine) throws(Violation) {
         guard let driver = machine.driver, !isHealthy || driver.raft.leader == .none
         else { return }

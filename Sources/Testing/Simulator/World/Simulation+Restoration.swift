@@ -5,11 +5,11 @@ import MartletMemberCore
 import MartletPrimitives
 import MartletRaftCore
 
-/// The last phase of some runs. All members stop, and a majority of their disks is copied. The cluster goes on, stops again,
-/// and the majority starts from the copies. The other members still have what was written in between: they must not serve
-/// data that differs from the majority's.
+/// The last phase of some runs. All members stop, and a majority of their disks is copied. The cluster goes on, stops
+/// again, and the majority starts from the copies. The other members still have what was written in between: they must
+/// not serve data that differs from the majority's.
 ///
-/// There are two histories now, so the checkers that follow one of them take no part.
+/// There are two histories now, so the checkers that assume a single history are off.
 extension Simulation {
     /// The time for each step: many election timeouts.
     private static let stepNanoseconds = 60 * Duration.second
@@ -18,23 +18,29 @@ extension Simulation {
         let members = finalMembers
         let voters = members.filter { configuration.voters.contains($0.id) }
         guard voters.count >= 3 else { return }
+
         beginPhase(.restoration)
         let common = machines.compactMap { $0.driver?.core.replica.lastIndex }.max() ?? .zero
         stopAll()
         let first = random.next(in: 0..<voters.count)
         let restored = (0...voters.count / 2).map { voters[(first + $0) % voters.count] }
         let copies = restored.map { ($0.fileSystem.copy(seed: random.next()), $0.backend.copy()) }
+
+        // The cluster commits writes that the copies lack.
         for machine in members { try bringBack(machine) }
         let lostTerm = try write(count: random.next(in: 1..<40))
         stopAll()
         // Messages that are still on their way would bring the lost entries to the restored disks.
         try pass(seconds: 5)
+
+        // The majority starts from the copies, and commits other writes.
         for (machine, (fileSystem, backend)) in zip(restored, copies) {
             (machine.fileSystem, machine.backend) = (fileSystem, backend)
             counters.disksRestored += 1
             try bringBack(machine)
         }
         let term = try write(count: random.next(in: 1..<40))
+
         // The random term can equal the lost term by chance. The check is skipped in that rare case.
         if term == lostTerm, options.bug == nil { return }
         let intact = members.filter(\.isLeftOut)
@@ -54,11 +60,13 @@ extension Simulation {
         } catch {
             guard error.checker == "liveness", restored.contains(where: \.isLeftOut) else { throw error }
         }
+
         if let one = sides[0].first(where: \.isUp), let other = sides[1].first(where: \.isUp) {
             throw Violation(
                 "divergence",
                 "members \(one.id.rawValue) and \(other.id.rawValue) continue with different committed entries")
         }
+
         try DivergenceChecker.check(
             running.map { machine, driver in
                 let store = driver.core.store
@@ -78,6 +86,7 @@ extension Simulation {
 
     func stopAll() { leaveOut(machines) }
 
+    /// Kills the machines' processes, and keeps them down until `bringBack`.
     func leaveOut(_ chosen: [Machine]) {
         for machine in chosen {
             machine.isLeftOut = true
@@ -106,12 +115,14 @@ extension Simulation {
             }
             guard let (machine, leader) = found else { break }
             term = leader.core.replica.term
+
             nextRequestID += 1
             let value = Bytes(utf8: "\(nextRequestID)")
             let put = Request.single(.put(key: Client.key(0), value: value, lease: 0, wantsPrevious: false))
             let revision = leader.core.store.currentRevision
             let payload = put.payload(id: nextRequestID, by: operatorCaller)
             hand(machine, .propose(Proposal(id: nextRequestID, payload: payload)))
+
             // Another leader may have been elected in the meantime; then the write may be lost with the old one.
             try wait("a write") { leader.core.store.currentRevision > revision || !leader.isLeader }
         }
@@ -146,6 +157,7 @@ extension Simulation {
         for message in output.messages { send(message, from: machine) }
         driver.core.replica.inspect { machine.witness.check($0) }
         if options.mishap != nil { endRecoveryIfComplete(machine, driver) }
+
         guard let end = driver.end else { return }
         if options.mishap != nil, end.isLossOfLog { return restart(machine, after: end) }
         machine.isLeftOut = true

@@ -6,7 +6,7 @@ import MartletPrimitives
 import MartletStateMachine
 import Synchronization
 
-/// Carries out the steps of `StartPlan`, as `StartSteps` does in production. Peers answer at once or not at all.
+/// Runs the steps of `StartPlan`, as `StartSteps` does in production. Peers respond at once or not at all.
 extension Simulation {
     enum StartOutcome {
         case serves(MemberParts)
@@ -20,12 +20,14 @@ extension Simulation {
         try machine.fileSystem.createDirectory(Machine.dataDirectory)
         if options.bug == .forceAgain { try machine.markers.clear(.forced) }
         if let outcome = prepareKeys(of: machine) { return outcome }
+
         var flags: StartFacts.Flags = machine.flags.facts
         // The list that a joining member was given has no name for it yet.
         flags.name = machine.flags.joiningName ?? Self.member(machine.index).name
         flags.key = machine.keys?.key
         let start = MemberStart(
             machine.options, flags: flags, after: machine.reasonToStart, fileSystem: machine.fileSystem)
+
         while true {
             let step: StartStep = start.next()
             switch step {
@@ -37,12 +39,14 @@ extension Simulation {
             case .join(let cluster, recovers: true), .moveAside(let cluster?, _): machine.note = cluster
             default: break
             }
+
             try start.execute(step, random: &machine.random)
             guard try complete(step, of: start, at: machine) else { return .waits }
         }
     }
 
-    /// Returns false if the step waits for a peer.
+    /// Runs the part of a step that needs the simulated machine or its peers. Returns false if the step waits for a
+    /// peer.
     private func complete(_ step: StartStep, of start: MemberStart, at machine: Machine) throws -> Bool {
         switch step {
         case .settleLayout: start.facts.layout = .ours
@@ -64,7 +68,7 @@ extension Simulation {
         return true
     }
 
-    /// The running machines that this one can call, from a random one on.
+    /// The running machines that have a link to and from `machine`, beginning with a random one.
     func reachable(from machine: Machine) -> [Machine] {
         let first: Int = random.next(in: 0..<machines.count)
         return machines.indices.map { machines[(first + $0) % machines.count] }.filter { other in
@@ -97,15 +101,17 @@ extension Simulation {
     func noteCall(of receiver: Machine, from sender: Machine) {
         guard options.bug != .keepBootstrap, let own = receiver.standing, var other = sender.standing else { return }
         if options.bug == .believeStranger { other.cluster.hasLeader = true }
+
         let contact = Meeting.Contact.dialled(other.cluster.own?.peerURLs.first ?? "", key: [], expected: receiver.id)
         guard case .givesWay(.displaced(let cluster)) = Meeting.between(own, and: other, contact) else { return }
+
         receiver.previousRun = .met(cluster)
         kill(receiver, losesPower: false, delay: 0)
     }
 }
 
 extension Machine {
-    /// This process's answer to a member that asks for the members; nil without a process.
+    /// This process's response to a member that asks for the members; nil without a process.
     func membership(of asker: MemberID) -> Membership? {
         guard let core = driver?.core else { return nil }
         let applied: [ClusterMember] = core.stateMachine.published.withLock { $0.members }
@@ -113,12 +119,13 @@ extension Machine {
             clusterID: core.identity.clusterID, memberID: asker,
             bootstrap: core.stateMachine.bootstrap.load(ordering: .relaxed),
             members: applied.isEmpty ? core.recovery.firstMembers : applied)
+
         cluster.hasData = core.replica.lastIndex > Bootstrap.position.index
         cluster.hasLeader = core.replica.leader != .none
         return cluster
     }
 
-    /// What this process tells another that it meets; nil without a process.
+    /// The introduction that this process sends to a peer; nil without a process.
     fileprivate var standing: MemberIntroduction? {
         guard let driver, let cluster = membership(of: id) else { return nil }
         var standing = MemberIntroduction(cluster)
@@ -129,13 +136,14 @@ extension Machine {
         return standing
     }
 
-    /// Keeps the note up to date, as `RepairMonitor` does in production.
+    /// Keeps the members in the repair note up to date, as `RepairMonitor` does in production.
     func updateNote() {
         guard let driver, driver.core.store.appliedIndex > .zero, let known = membership(of: id) else { return }
         if !known.others.isEmpty || note != nil { note = known }
     }
 
-    /// A store that differs opens without an error, so only the earlier life of the process knows of it.
+    /// The reason for this start. A store with a wrong state opens without an error, so only the previous run can
+    /// report that it needs a repair.
     fileprivate var reasonToStart: StartFacts.PreviousRun {
         needsRepair && (wrongSince != nil || !isRecordFlipped) ? .storeDiffers : previousRun
     }

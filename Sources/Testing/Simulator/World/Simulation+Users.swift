@@ -11,6 +11,7 @@ extension Simulation {
         -> Bool
     {
         guard options.changesUsers else { return true }
+
         let caller = driver.permissions.caller(named: user)
         let refusal = range.key.withUnsafeBytes { key in
             range.end.withUnsafeBytes { end -> RequestError? in
@@ -21,8 +22,10 @@ extension Simulation {
                 } catch { return error }
             }
         }
+
         try AuthorizationChecker.checkRead(
             range, by: user, refusal: refusal, applied: driver.core.store.appliedIndex, floor: floor, in: history)
+
         if refusal != nil {
             counters.readsDenied += 1
         } else if caller != .anonymous, user != AccessModel.root {
@@ -31,7 +34,7 @@ extension Simulation {
         return refusal == nil
     }
 
-    /// Counts the answer to a client's write.
+    /// Counts the response to a client's write.
     func countAccess(_ request: Request, by user: Bytes, _ answer: Response) {
         switch (request, answer.authError) {
         case (_, .permissionDenied): counters.writesDenied += 1
@@ -66,6 +69,7 @@ extension Client {
     private mutating func change(_ access: AccessModel) -> AccessChange {
         guard let rootRoles = access.users[AccessModel.root] else { return .addUser(AccessModel.root) }
         if rootRoles.isEmpty { return .grantRole(user: AccessModel.root, role: AccessModel.root) }
+
         let (user, role, range) = (pick(Self.users), pick(Self.roles), pick(Self.ranges))
         if !random.chance(oneIn: 8) {
             guard let permissions = access.roles[role] else { return .addRole(role) }
@@ -74,6 +78,7 @@ extension Client {
             if held.isEmpty { return .grantRole(user: user, role: role) }
             if !access.isEnabled { return .enable }
         }
+
         switch random.next(in: 0..<20) {
         case 0: return .disable
         case 1: return .deleteUser(user)

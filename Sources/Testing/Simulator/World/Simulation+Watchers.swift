@@ -29,6 +29,7 @@ extension Simulation {
         if isUnwatchable(machines[watchers[index].member]) { close(index) }
         // A member that does not know of its removal gets no new events.
         if phase == .convergence, !isMember(machines[watchers[index].member]) { close(index) }
+
         if watchers[index].stream == nil { open(index) } else { try use(index) }
         let pause = phase == .convergence ? time(1_000_000..<20_000_000) : time(1_000_000..<120_000_000)
         queue.add(.watcher(index), at: now + pause)
@@ -47,6 +48,7 @@ extension Simulation {
         guard !running.isEmpty else { return }
         let machine = running[watchers[index].random.next(in: 0..<running.count)]
         guard let front = machine.simulatedWatches else { return }
+
         if watchers[index].checker == nil {
             let number = watchers[index].random.next(in: 0..<options.keyCount)
             let ranges = [
@@ -57,11 +59,13 @@ extension Simulation {
                 range: ranges[watchers[index].random.next(in: 0..<ranges.count)],
                 wantsPrevious: options.bug == .dropPrevious || watchers[index].random.chance(oneIn: 2), start: start)
         }
+
         guard let checker = watchers[index].checker else { return }
         let sink = SimulatedSink(bug: options.bug)
         if watchers[index].random.chance(oneIn: 3) { sink.highMark = watchers[index].random.next(in: 100..<4000) }
         counters.watchResumes += 1
         trace.note(.resumeWatch, time: now, member: machine.index, UInt64(index), UInt64(checker.next))
+
         watchers[index].stream = front.open(
             checker.range, from: checker.next, wantsPrevious: checker.wantsPrevious, sink: sink)
         watchers[index].sink = sink
@@ -70,17 +74,21 @@ extension Simulation {
         schedule(machine)
     }
 
+    /// Reads responses from the watcher's stream. Sometimes also requests progress, or closes the stream.
     private func use(_ index: Int) throws(Violation) {
         let machine = machines[watchers[index].member]
         guard let stream = watchers[index].stream, let sink = watchers[index].sink else { return }
+
         let isCalm = phase != .safety
         let slow = options.bug == .earlyProgress && watchers[index].random.chance(oneIn: 2)
         if !slow, isCalm || !watchers[index].random.chance(oneIn: 4) {
             try receive(index, isCalm ? .max : watchers[index].random.next(in: 1..<20))
         }
+
         // The response that was just read may have ended the watch.
         guard watchers[index].stream != nil, machine.status == .running else { return }
         if sink.isWritable { stream.becameWritable() }
+
         if watchers[index].random.chance(oneIn: 5) {
             if options.bug == .earlyProgress, let store = machine.driver?.core.store {
                 sink.forge(progress: store.currentRevision)
@@ -89,6 +97,7 @@ extension Simulation {
                 _ = stream.requestProgress()
             }
         }
+
         if !isCalm, watchers[index].random.chance(oneIn: 60) {
             close(index)
         }
@@ -105,6 +114,7 @@ extension Simulation {
     private func receive(_ index: Int, _ count: Int) throws(Violation) {
         guard let sink = watchers[index].sink, var checker = watchers[index].checker else { return }
         if sink.isBroken { throw Violation("watch", "a response cannot be decoded") }
+
         for delivery in sink.read(count) {
             if delivery.canceled {
                 guard delivery.compactRevision > 0 else {
@@ -112,12 +122,13 @@ extension Simulation {
                 }
                 try checker.compacted(at: delivery.compactRevision, in: history)
                 counters.watchCompactions += 1
-                // Like a real client, lists again and watches from there.
+                // Like a real client, the watcher starts again from a recent revision.
                 watchers[index].receivedBefore += checker.received
                 watchers[index].checker = nil
                 close(index)
                 return
             }
+
             if delivery.created { continue }
             if delivery.events.isEmpty {
                 try checker.progress(revision: delivery.revision, in: history)
@@ -131,6 +142,7 @@ extension Simulation {
                     UInt64(delivery.events.count))
             }
         }
+
         watchers[index].checker = checker
     }
 

@@ -38,7 +38,7 @@ package final class Simulation {
     var configurations: [ConfigurationState] = []
     /// The index of the entry that made the newest configuration.
     var configurationIndex = LogIndex.zero
-    /// The request for a membership change that has no answer yet.
+    /// The request for a membership change that has no response yet.
     var pendingChange: PendingChange?
 
     // Checkers.
@@ -52,21 +52,25 @@ package final class Simulation {
     var leases: LeaseChecker
     var consistency = ConsistencyChecker()
     var answers = ResponseChecker()
-    /// The time when the majority phase began. `hasProgressed` is true after a later write was acknowledged.
+    /// The time when the faults ended and the majority phase began.
     var healedAt: UInt64?
+    /// True once a write that was sent after `healedAt` has been acknowledged.
     var hasProgressed = false
 
     /// - Parameter print: receives a line for every event.
     package init(_ options: SimulationOptions, print: ((String) -> Void)? = nil) {
         self.options = options
         random = PRNG(seed: options.seed)
+
         network = Network(
             options: options.network, capacity: options.machineCount, random: PRNG(seed: random.next()))
         network.doublesProposals = options.bug == .doubleProposal
         network.splitsAppends = options.bug == .commitByCount
+
         history = CommittedHistory(ttlSecondsMin: LessorConfiguration().ttlSecondsMin)
         leases = LeaseChecker(driftPermille: UInt64(options.driftPermille) * 2 + 20)
         trace.print = print
+
         makeMachines()
         for index in 0..<options.clientCount { clients.append(Client(index: index, random: PRNG(seed: random.next()))) }
         for index in 0..<options.watcherCount {
@@ -77,11 +81,13 @@ package final class Simulation {
     private func makeMachines() {
         var members = (0..<options.memberCount).map { Self.member($0) }
         if options.hasStoreOnly { members[members.count - 1].role = .storeOnlyHost }
-        // As in production, founders do not know each other's client URLs.
+        // As in production, the initial members do not know each other's client URLs.
         if members.count > 1 { for index in members.indices { members[index].clientURLs = [] } }
         if options.hasTokens { for index in members.indices { members[index].key = MachineKeys.founder(index).key } }
+
         let voters = ConfigurationState(voters: members.map(\.id))
         configurations = [voters]
+
         for index in 0..<options.machineCount {
             let cluster: MemberFlags.Cluster =
                 index < options.memberCount
@@ -95,6 +101,7 @@ package final class Simulation {
             if options.bug == .voteWhileRecovering || options.bug == .acceptBlindly {
                 core.replica.listeningElections = 0
             }
+
             core.log.segmentBytes = options.segmentBytes
             core.log.retainedBytes = options.retainedBytes
             if options.sparesFlash {
@@ -102,6 +109,7 @@ package final class Simulation {
                 (core.leases.deferredSecondsMin, core.leases.deferralNanoseconds) = (0, 300_000_000)
             }
             core.log.recyclesSegments = options.recyclesSegments
+
             core.store.tailBytesMax = options.tailBytesMax
             core.store.markBytesMin = options.markBytesMin
             core.store.hashesCompactions = true
@@ -110,14 +118,17 @@ package final class Simulation {
                 core.store.batchDeletionsMax = 40
                 core.store.largeDeletionKeysMin = 2
             }
+
             if options.bug == .reuseTerms { core.firstTermStepMax = 1 }
             core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
             core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
             // Few runs are without a leader for the default seven seconds.
             if options.bug == .keepRefused { core.replica.heldTicksMax = 5 }
             if options.stallsReads { core.replica.unappliedBytesMax = 30_000 }
+
             core.hashStride = options.hashStride
             core.leases.checkpointIntervalNanoseconds = options.checkpointSeconds * Duration.second
+
             let drift = options.driftPermille
             let rate = UInt64(1000 - drift + random.next(in: 0..<2 * drift + 1))
             let start = 1_000_000_000_000 + UInt64(random.next(in: 0..<1_000_000_000))
@@ -151,13 +162,15 @@ package final class Simulation {
             try runSafety()
             try runMajority()
             try runConvergence()
+
             if let failure = options.leaderFailure { try runFailover(failure) }
             if let nanoseconds = options.slowSyncNanoseconds { try runSlowDisks(syncNanoseconds: nanoseconds) }
             if options.restoresDisks { try runRestoration() }
             if let mishap = options.mishap { try runMishap(mishap) }
             trace.note(.phase, time: now, UInt64(step), 0, 0, "end")
         } catch {
-            // Without an intact quorum the cluster must wait, while the other checkers look on.
+            // A cluster without an intact quorum must wait for its operator, so a lack of progress is no violation
+            // then.
             if error.checker != "liveness" || hasIntactQuorum || phase == .restoration { violation = error }
         }
         return report(violation)
@@ -176,10 +189,12 @@ package final class Simulation {
     private func begin() throws(Violation) {
         trace.note(.begin, time: 0, options.seed)
         for machine in machines where machine.status == .down { try start(machine) }
+
         for client in clients {
             queue.add(.client(client.index, request: 0), at: UInt64(random.next(in: 0..<100_000_000)))
         }
         for watcher in watchers { queue.add(.watcher(watcher.index), at: UInt64(random.next(in: 0..<500_000_000))) }
+
         scheduleNemesis()
         beginDamage()
     }
@@ -190,6 +205,7 @@ package final class Simulation {
         now = max(now, time)
         step += 1
         if phase == .restoration, !event.isOfMembers { return true }
+
         switch event {
         case .turn(let member, let life, let turn):
             let machine = machines[member]

@@ -25,6 +25,7 @@ struct TraceEvent {
         let place = member < 0 ? "      " : "m\(member)    "
         var line = "\(milliseconds).\(fraction)ms".leftPadded(14) + "  " + place + "\(kind)"
         if text.utf8CodeUnitCount > 0 { line += " \(text)" }
+
         let names = TraceEvent.names[kind] ?? ("", "", "")
         for (name, value) in [(names.0, a), (names.1, b), (names.2, c)] where !name.isEmpty {
             line += " \(name)=\(value)"
@@ -71,12 +72,14 @@ final class Trace {
         let event = TraceEvent(time: time, member: member, kind: kind, a: a, b: b, c: c, text: text)
         for value in [time, UInt64(bitPattern: Int64(member)), UInt64(kind.rawValue), a, b, c] { mix(value) }
         count += 1
+
         if kept.count < Self.keptMax {
             kept.append(event)
         } else {
             kept[position] = event
             position = (position + 1) % Self.keptMax
         }
+
         if let print { print(event.line) }
     }
 
