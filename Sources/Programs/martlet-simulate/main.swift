@@ -62,7 +62,8 @@ struct MartletSimulate: ParsableCommand {
         if let seeds, let range = Self.range(seeds) {
             hasFailed = runMany(range, backups)
         } else {
-            hasFailed = !backups.isAlone && runOne(seed ?? 1) || backups.runOne(seed ?? 1, isTraced: trace)
+            let hasClusterFailed = !backups.isAlone && runOne(seed ?? 1)
+            hasFailed = hasClusterFailed || backups.runOne(seed ?? 1, isTraced: trace)
         }
 
         if counters { backups.showCounters() }

@@ -34,7 +34,8 @@ extension BackupChecker {
         of stored: SimulatedLocation.Stored, by member: SimulatedMember, _ process: SimulatedProcess,
         told: [MemberID: RetentionRule]
     ) throws(BackupViolation) {
-        let (name, cluster) = (stored.name, member.cluster)
+        let name = stored.name
+        let cluster = member.cluster
         func violation(_ reason: String) -> BackupViolation {
             BackupViolation(checker: "removal", message: "\(member.title) removes \(name.text), \(reason)")
         }
@@ -65,10 +66,15 @@ extension BackupChecker {
         let otherRules = isOwn ? [] : cluster.members.compactMap { told[$0.id] }
         for rule in [process.schedule.rule] + otherRules {
             guard later.count >= rule.counts.newest else { throw violation("which a member's --backup-keep keeps") }
-            guard name.kind == .snapshot, !world.options.hasWrongClocks, !stored.isBad,
-                !process.unverified.contains(name.text),
-                !others.contains(where: { $0.position <= own && day(of: $0.name) == day(of: name) })
-            else { continue }
+
+            let isTrustedSnapshot =
+                name.kind == .snapshot && !world.options.hasWrongClocks && !stored.isBad
+                && !process.unverified.contains(name.text)
+            guard isTrustedSnapshot else { continue }
+
+            let isFirstOfDay = !others.contains { $0.position <= own && day(of: $0.name) == day(of: name) }
+            guard isFirstOfDay else { continue }
+
             let days = Set(later.map { day(of: $0.name) }).subtracting([day(of: name)])
             guard days.count >= rule.counts.daily else { throw violation("which a member's --backup-keep-daily keeps") }
         }
@@ -76,9 +82,8 @@ extension BackupChecker {
 
     /// Checks that a member whose writes fail for lack of space does not keep needless files for too long.
     func checkRoom(for member: SimulatedMember, refusedSince: Int) throws(BackupViolation) {
-        guard location.faults.isEmpty, member.cluster.connected.count == member.cluster.members.count,
-            world.now - max(refusedSince, world.disturbedAt) > Self.roomPatience(world)
-        else { return }
+        let isHealthy = location.faults.isEmpty && member.cluster.connected.count == member.cluster.members.count
+        guard isHealthy, world.now - max(refusedSince, world.disturbedAt) > Self.roomPatience(world) else { return }
 
         let needless = needlessBytes(for: member)
         guard location.usedBytes - needless + SimulatedLocation.snapshotBytes <= location.capacityBytes else { return }

@@ -81,7 +81,9 @@ struct BackupChecker {
         let lag = lagMilliseconds(process)
         func require(since: Int, _ reason: String) throws(BackupViolation) {
             let isExact = !world.options.hasWrongClocks
-            guard lag == 0 || isExact && world.now - lag > since + Self.slackMilliseconds else { return }
+            let isUnderstated = lag == 0 || (isExact && world.now - lag > since + Self.slackMilliseconds)
+            guard isUnderstated else { return }
+
             throw BackupViolation(
                 checker: "lag",
                 message: "\(leader.title) reports a lag of \(lag) ms, but the location lacks entry \(index), \(reason) "
@@ -127,8 +129,12 @@ struct BackupChecker {
 
         let cluster = member.cluster
         let names = location.files.filter { stored in
-            stored.name.history == cluster.history && !stored.file.isPart && cluster.log.has(stored.name.end.entry)
-                && !(stored.isBad && (stored.sizeBytes == 0 || stored.witnesses.contains(process.number)))
+            let isOnBranch =
+                stored.name.history == cluster.history && !stored.file.isPart && cluster.log.has(stored.name.end.entry)
+            guard isOnBranch else { return false }
+
+            let isKnownDamaged = stored.isBad && (stored.sizeBytes == 0 || stored.witnesses.contains(process.number))
+            return !isKnownDamaged
         }.map(\.name)
 
         let incrementalFiles = names.filter { $0.kind == .changes }.sorted { $0.first < $1.first }

@@ -337,7 +337,8 @@ private final class MemoryFile: File {
         failing: (inout MemoryState, Int) -> Void = { _, _ in },
         _ body: (inout MemoryNode) throws(ErrorNumber) -> Value
     ) throws(IOError) -> Value {
-        let (node, generation) = (node, generation)
+        let node = node
+        let generation = generation
         let isRefused = !isOpen || (isReadOnly && size > 0)
         return try fileSystem.run(operation, path, at: offset) { state in
             if state.generation == generation, !isRefused { failing(&state, node) }

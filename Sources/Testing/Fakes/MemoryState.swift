@@ -30,7 +30,8 @@ struct MemoryState {
         var result: Int32?
         for i in faults.indices where faults[i].operation == nil || faults[i].operation == operation {
             faults[i].after -= 1
-            if faults[i].after == 0 || (faults[i].after < 0 && faults[i].forever) { result = result ?? faults[i].errno }
+            let isDue = faults[i].after == 0 || (faults[i].after < 0 && faults[i].forever)
+            if isDue { result = result ?? faults[i].errno }
         }
         return result
     }

@@ -27,7 +27,8 @@ enum Resealing {
     /// Encodes each frame again, because a checksum is a varint whose length may change.
     private static func etcdLog(_ bytes: inout [UInt8]) {
         var output: [UInt8] = []
-        var (offset, chain): (Int, UInt32) = (0, 0)
+        var offset: Int = 0
+        var chain: UInt32 = 0
 
         while offset + 8 <= bytes.count, case let end = offset + 8 + number(at: offset, in: bytes), end <= bytes.count,
             let (kind, data) = fields(of: bytes[offset + 8..<end])

@@ -102,7 +102,9 @@ package final class ChildProcess: Sendable {
             var raw: Int32 = 0
             guard waitpid(pid, &raw, WNOHANG) == pid else { return nil }
             Guardian.shared.forget(pid)
-            status = raw & 0x7f == 0 ? (raw >> 8) & 0xff : 128 + (raw & 0x7f)
+
+            let signalNumber = raw & 0x7f
+            status = signalNumber == 0 ? (raw >> 8) & 0xff : 128 + signalNumber
             return status
         }
     }

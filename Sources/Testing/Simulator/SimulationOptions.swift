@@ -146,37 +146,59 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// Leaves out the faults that a cluster of this kind cannot survive, or that the checkers cannot follow together.
     private mutating func resolveConflicts() {
         if memberCount < (repairs ? 2 : 3) {
-            (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
+            flipsLogBits = false
+            flipsRecordBits = false
+            alters = false
+            cutsLogs = false
         }
         if memberCount < 3 || !repairs { wipes = false }
 
         // Random membership changes are left out if the operator replaces damaged members, if a state can be wrong, or
         // if a wiped member must be known to all others.
-        if hasDamage { (changesMembers, spareCount) = (changesMembers && repairs && !alters && !wipes, 2) }
+        if hasDamage {
+            changesMembers = changesMembers && repairs && !alters && !wipes
+            spareCount = 2
+        }
 
         // An altered entry must change the state, which a denied write does not. The difference must be noticed while
         // clients still write.
-        if alters { (changesUsers, hashStride) = (false, min(hashStride, 64)) }
+        if alters {
+            changesUsers = false
+            hashStride = min(hashStride, 64)
+        }
         if quotaBytes >= 0 { compacts = true }
 
         // Writes must not be refused for lack of space, and a member must be able to read its disk.
-        if memberCount < 3 || quotaBytes >= 0 || flipsRecordBits { restoresDisks = false }
-        if restoresDisks || quotaBytes >= 0 || flipsRecordBits { mishap = nil }
+        let mayRefuseRequests = quotaBytes >= 0 || flipsRecordBits
+        if memberCount < 3 || mayRefuseRequests { restoresDisks = false }
+        if restoresDisks || mayRefuseRequests { mishap = nil }
 
         if mishap == .hastyRemoval { checksChangesStrictly = true }
-        if mishap == .lostKey { (hasTokens, changesMembers, repairs) = (true, false, true) }
+        if mishap == .lostKey {
+            hasTokens = true
+            changesMembers = false
+            repairs = true
+        }
 
         // Members that are added in the safety phase have no keys, so such a run cannot use tokens.
-        if changesMembers || hasDamage && !repairs { hasTokens = false }
+        let addsMembers = changesMembers || (hasDamage && !repairs)
+        if addsMembers { hasTokens = false }
 
-        if mishap == .lostKey { (spareCount, leaderFailure, slowSyncNanoseconds) = (max(spareCount, 1), nil, nil) }
+        if mishap == .lostKey {
+            spareCount = max(spareCount, 1)
+            leaderFailure = nil
+            slowSyncNanoseconds = nil
+        }
 
         // The flag may rightly take effect again on a member that has become the only one, and whose new peer has not
         // started yet.
         if memberCount < 3 || changesMembers { leavesForceOn = false }
 
         // These phases need a cluster that survives the loss of its leader.
-        if memberCount < 3 || changesMembers || hasDamage { (leaderFailure, slowSyncNanoseconds) = (nil, nil) }
+        if memberCount < 3 || changesMembers || hasDamage {
+            leaderFailure = nil
+            slowSyncNanoseconds = nil
+        }
 
         // Without pre-votes, all members with slow disks become candidates, and only luck ends the split vote.
         if !preVote { slowSyncNanoseconds = nil }
@@ -202,7 +224,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         flipsRecordBits = random.chance(oneIn: 2)
         alters = random.chance(oneIn: 2)
         cutsLogs = random.chance(oneIn: 2)
-        (repairs, wipes) = (!random.chance(oneIn: 4), random.chance(oneIn: 2))
+        repairs = !random.chance(oneIn: 4)
+        wipes = random.chance(oneIn: 2)
     }
 
     private mutating func drawPhases(_ random: inout PRNG) {
@@ -272,50 +295,102 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
 
     /// Adds the faults under which the planted bug does harm, and leaves out those that would hide it.
     private mutating func adapt(to bug: PlantedBug) {
-        (preVote, crashes, slowsDisks, hasLulls) = (true, true, false, false)
+        preVote = true
+        crashes = true
+        slowsDisks = false
+        hasLulls = false
 
-        (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
+        flipsLogBits = false
+        flipsRecordBits = false
+        alters = false
+        cutsLogs = false
 
-        (repairs, wipes, leavesForceOn, mishap) = (false, false, false, bug.mishap)
-        (quotaBytes, slowSyncNanoseconds, restoresDisks) = (-1, nil, false)
+        repairs = false
+        wipes = false
+        leavesForceOn = false
+        mishap = bug.mishap
+        quotaBytes = -1
+        slowSyncNanoseconds = nil
+        restoresDisks = false
 
         changesUsers = bug == .stalePermissions || bug == .writeAsCluster
         memberCount = max(memberCount, 3)
         nemesisNanoseconds = min(nemesisNanoseconds, 500_000_000)
 
+        addFaults(exposing: bug)
+    }
+
+    private mutating func addFaults(exposing bug: PlantedBug) {
         switch bug {
         case .skipSync, .forgetVote: losesPower = true
         // The power must fail during the sync of a vote.
-        case .voteBeforeSync: (losesPower, syncNanosecondsMin, syncNanosecondsMax) = (true, 100_000_000, 300_000_000)
+        case .voteBeforeSync:
+            losesPower = true
+            syncNanosecondsMin = 100_000_000
+            syncNanosecondsMax = 300_000_000
         case .readWithoutQuorum, .ignorePreVote, .staleRead, .commitByCount, .keepRefused: cutsNetwork = true
-        case .shortLease: (usesLeases, transfers, jumps) = (true, true, false)
+        case .shortLease:
+            usesLeases = true
+            transfers = true
+            jumps = false
         case .doubleProposal: network.duplicateOneIn = 5
         case .forgetForwarded: linkNanosecondsMax = 1_000_000_000
         // The followers must apply a revocation before the leader's disk has it.
         case .earlyRenewal:
-            (usesLeases, syncNanosecondsMax, thinkNanosecondsMax) = (true, 30_000_000, 2_000_000)
-            (network, nemesisNanoseconds) = (NetworkOptions(), 4_000_000_000)
+            usesLeases = true
+            syncNanosecondsMax = 30_000_000
+            thinkNanosecondsMax = 2_000_000
+            network = NetworkOptions()
+            nemesisNanoseconds = 4_000_000_000
         // Clocks that jump end requests that are still under way.
         case .timeoutAsRefusal: jumps = true
-        case .repeatChange: (changesMembers, cutsNetwork, spareCount) = (true, true, 3)
-        case .lateChange: (changesMembers, spareCount) = (true, 2)
+        case .repeatChange:
+            changesMembers = true
+            cutsNetwork = true
+            spareCount = 3
+        case .lateChange:
+            changesMembers = true
+            spareCount = 2
         case .keepDiskFull, .forgetFailedCommits: fillsDisks = true
-        case .tornSnapshot: (cutsSnapshots, retainedBytes) = (true, 0)
+        case .tornSnapshot:
+            cutsSnapshots = true
+            retainedBytes = 0
         case .cutDamage: flipsLogBits = true
         case .forgetMark: cutsLogs = true
-        case .forceAgain: (leavesForceOn, changesMembers, spareCount) = (true, false, 0)
+        case .forceAgain:
+            leavesForceOn = true
+            changesMembers = false
+            spareCount = 0
         case .voteWhileRecovering, .forgetRecovery, .countRecovering, .vouchAlways:
-            (repairs, cutsLogs, cutsNetwork) = (true, true, true)
-        case .trustStalePartner: (memberCount, changesMembers, spareCount) = (2, false, 0)
-        case .trustWiped: (repairs, wipes, cutsNetwork) = (true, true, true)
+            repairs = true
+            cutsLogs = true
+            cutsNetwork = true
+        case .trustStalePartner:
+            memberCount = 2
+            changesMembers = false
+            spareCount = 0
+        case .trustWiped:
+            repairs = true
+            wipes = true
+            cutsNetwork = true
         case .trustRecords: flipsRecordBits = true
-        case .ignoreDifferences, .serveCorrupt: (alters, hashStride, comparesAtStart) = (true, 16, false)
+        case .ignoreDifferences, .serveCorrupt:
+            alters = true
+            hashStride = 16
+            comparesAtStart = false
         case .keepNoSpace: quotaBytes = 4000
         case .forgetHashes: compacts = true
-        case .reuseTerms: (restoresDisks, changesMembers, spareCount) = (true, false, 0)
-        case .keepLeadership: (changesMembers, spareCount) = (false, 0)
+        case .reuseTerms:
+            restoresDisks = true
+            changesMembers = false
+            spareCount = 0
+        case .keepLeadership:
+            changesMembers = false
+            spareCount = 0
         case .yieldToEqual, .hastyElections:
-            (slowSyncNanoseconds, changesMembers, spareCount) = (2_500_000_000, false, 0)
+            slowSyncNanoseconds = 2_500_000_000
+            changesMembers = false
+            spareCount = 0
         default: break
         }
     }

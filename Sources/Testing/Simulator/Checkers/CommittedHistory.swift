@@ -94,8 +94,8 @@ package final class CommittedHistory {
     ///
     /// - Parameters:
     ///   - id: the request's identity as the state machine decoded it; 0 for none.
-    ///   - checksResponse: false for a member whose state is known to be wrong, or that does not answer its client.
-    ///   - answer: returns the member's answer to the request.
+    ///   - checksResponse: false for a member whose state is known to be wrong, or that withholds the response.
+    ///   - answer: returns the member's response to the request.
     package func apply(
         _ entry: Entry, id: UInt64, seenTerm: Term, checksResponse: Bool = true, answer: (Request) -> Response?
     ) throws(Violation) -> Bool {
@@ -130,8 +130,9 @@ package final class CommittedHistory {
     package func removed(_ member: MemberID) { model.forget(member) }
 
     private func append(_ entry: Entry, id: UInt64, seenTerm: Term) throws(Violation) {
-        var answer = Response(.done, revision: 0)
-        if entry.kind == .normal, !entry.payload.isEmpty, LogRecord(entry) == nil {
+        var response = Response(.done, revision: 0)
+        let isRequest = entry.kind == .normal && !entry.payload.isEmpty && LogRecord(entry) == nil
+        if isRequest {
             guard let known = proposed[id], known.payload == entry.payload else {
                 throw complaint("entry \(entry.index.rawValue) was never proposed: request \(id), \(entry.payload)")
             }
@@ -145,12 +146,12 @@ package final class CommittedHistory {
             proposed[id]?.index = entry.index
             var refusal = access.refusal(of: known.request, by: known.caller, keys: model)
             if refusal == nil, case .access(let change) = known.request { refusal = access.apply(change) }
-            answer = refusal.map { Response(.refused(.auth($0)), revision: 0) } ?? model.apply(known.request)
+            response = refusal.map { Response(.refused(.auth($0)), revision: 0) } ?? model.apply(known.request)
         }
 
         items.append(
             Item(
-                term: entry.term, payload: entry.payload, kind: entry.kind, answer: answer, revision: model.revision,
+                term: entry.term, payload: entry.payload, kind: entry.kind, answer: response, revision: model.revision,
                 seenTerm: seenTerm, compactRevision: model.compactRevision, access: access))
     }
 

@@ -49,7 +49,8 @@ package struct DurabilityChecker {
         guard let first = entries.first else { return }
 
         var disk = disks[member] ?? Disk()
-        if first.index <= disk.base || first.index > disk.last.advanced(by: 1) {
+        let continuesLog = first.index > disk.base && first.index <= disk.last.advanced(by: 1)
+        if !continuesLog {
             disk.base = first.index.advanced(by: -1)
             disk.terms = []
         }
@@ -93,8 +94,8 @@ package struct DurabilityChecker {
     ///
     /// - Parameters:
     ///   - configurations: the configurations that may have been in force when the entry was committed.
-    ///   - counts: false for a member that recovers. One of two counts all the same, because the other has the entry
-    ///     too.
+    ///   - counts: false for a recovering member. In a cluster of two such a member still counts, because the other
+    ///     member must have the entry too.
     package func committed(
         _ entry: Entry, _ configurations: [ConfigurationState], counts: (MemberID) -> Bool = { _ in true }
     ) throws(Violation) {
@@ -102,8 +103,10 @@ package struct DurabilityChecker {
             let halves = [configuration.voters, configuration.votersOutgoing].filter { !$0.isEmpty }
             let isDurable = halves.allSatisfy { voters in
                 let holders = voters.filter { member in
-                    (counts(member) || voters.count == 2) && disks[member]?.holds(entry.index, entry.term) == true
-                        || lostDisks[member]?.contains { $0.holds(entry.index, entry.term) } == true
+                    let mayCount = counts(member) || voters.count == 2
+                    if mayCount, disks[member]?.holds(entry.index, entry.term) == true { return true }
+
+                    return lostDisks[member]?.contains { $0.holds(entry.index, entry.term) } == true
                 }
                 return holders.count > voters.count / 2
             }

@@ -42,9 +42,13 @@ struct RecoveryChecker {
     /// Checks that a recovering member grants no vote. Two recovering members are exempt, because wiped members that
     /// have met no other member may vote for each other.
     func sent(_ message: Message) throws(Violation) {
-        guard message.type == .voteResponse, !message.reject, losses[message.from]?.votes == false,
-            losses[message.to]?.votes != false
-        else { return }
+        let grantsVote = message.type == .voteResponse && !message.reject
+        guard grantsVote else { return }
+
+        let isVoterRecovering = losses[message.from]?.votes == false
+        let isCandidateRecovering = losses[message.to]?.votes == false
+        guard isVoterRecovering, !isCandidateRecovering else { return }
+
         throw Violation("recovery", "member \(message.from.rawValue) votes before it has recovered")
     }
 }

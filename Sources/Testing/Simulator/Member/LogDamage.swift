@@ -57,7 +57,9 @@ struct LogZones {
         while segment.end + 24 <= bytes.count {
             let at = segment.end
             let length = number(bytes, at + 8)
-            guard number(bytes, at + 4) == chain, bytes[at + 12] != 0, at + 24 + length <= bytes.count else { break }
+            let isRecord = number(bytes, at + 4) == chain && bytes[at + 12] != 0 && at + 24 + length <= bytes.count
+            guard isRecord else { break }
+
             chain = number(bytes, at)
             marks.append((at, number(bytes, at + 16)))
             segment.records.append(at)

@@ -116,7 +116,9 @@ final class Machine {
 
     func replaceStore(by store: MemoryBackend) {
         backend = store
-        (isRecordFlipped, needsRepair, wrongSince) = (false, false, nil)
+        isRecordFlipped = false
+        needsRepair = false
+        wrongSince = nil
         flippedRecords.bytes = [:]
     }
 

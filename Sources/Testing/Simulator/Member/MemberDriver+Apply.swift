@@ -74,7 +74,7 @@ extension MemberDriver {
 /// State that the event loops need.
 extension MemberDriver {
     /// True if this member refuses its clients, because of an alarm CORRUPT or a contradiction.
-    var isCorrupt: Bool { published.isCorrupt && bug != .serveCorrupt || raft.refusesClients }
+    var isCorrupt: Bool { (published.isCorrupt && bug != .serveCorrupt) || raft.refusesClients }
 
     var isDiskFull: Bool { isLogFull || persister.isFull }
 

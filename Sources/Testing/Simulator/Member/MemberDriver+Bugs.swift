@@ -26,7 +26,10 @@ extension MemberDriver {
 
     func withBug(_ view: ReplicaView) -> ReplicaView {
         var view = view
-        if bug == .keepLeadership { (view.isStopping, view.logBusySince) = (false, 0) }
+        if bug == .keepLeadership {
+            view.isStopping = false
+            view.logBusySince = 0
+        }
         return view
     }
 
@@ -91,7 +94,8 @@ extension MemberDriver {
     func writeWithBug(_ items: [LogItem]) throws(WALError) {
         let batches = items.compactMap(\.batch)
         let forgets = bug == .forgetVote && batches.allSatisfy { $0.entries.isEmpty && $0.hardState != nil }
-        guard bug == .skipSync || forgets && !appender.isBehind else {
+        let postponesWrite = bug == .skipSync || (forgets && !appender.isBehind)
+        guard postponesWrite else {
             return try appender.write(items, into: &logActions)
         }
 

@@ -15,7 +15,8 @@ extension MemberDriver {
 
         let events = replicaInbox.prefix(itemsMax).map { withheld($0) }
         replicaInbox.removeFirst(events.count)
-        (silentEvents, isWoken) = (0, false)
+        silentEvents = 0
+        isWoken = false
 
         step(events)
         while writesLogItself, try respondsToItself() { step(logActions.events) }

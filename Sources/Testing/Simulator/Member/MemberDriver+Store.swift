@@ -21,8 +21,8 @@ extension MemberDriver {
 
     /// One turn of the backend thread: a commit if one is due, and a part of returning disk space.
     func storeTurn() throws(StoreError) {
-        let view = StoreView(
-            freeBytes: bug == .keepDiskFull && persister.isFull ? 0 : storeFreeBytes, isLogFull: isLogFull)
+        let pretendsFull = bug == .keepDiskFull && persister.isFull
+        let view = StoreView(freeBytes: pretendsFull ? 0 : storeFreeBytes, isLogFull: isLogFull)
         if let commit = persister.nextCommit(view, now: now) { try persist(commit) }
 
         if wantsSpace, !isReturningSpace, persister.takesCallers {
@@ -36,7 +36,8 @@ extension MemberDriver {
                 return persister.sliceFoundNoRoom()
             }
             if persister.finishedSlice(pass, view, from: now, to: now) != nil, isReturningSpace {
-                (wantsSpace, isReturningSpace) = (false, false)
+                wantsSpace = false
+                isReturningSpace = false
             }
         }
 

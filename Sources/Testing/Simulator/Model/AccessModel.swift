@@ -139,7 +139,8 @@ struct AccessModel: Sendable {
         case .compact where caller == .anonymous: return nil
         case .compact, .access:
             if isRoot(caller) { return nil }
-            return caller == .anonymous ? .userEmpty : users[caller.name] == nil ? .userNotFound : .permissionDenied
+            if caller == .anonymous { return .userEmpty }
+            return users[caller.name] == nil ? .userNotFound : .permissionDenied
         case .grant, .checkpoint, .alarm, .other: return nil
         }
     }
@@ -148,7 +149,9 @@ struct AccessModel: Sendable {
         guard isEnabled, !needs.isEmpty else { return nil }
         if caller == .anonymous { return .userEmpty }
         if caller.revision < revision { return .oldRevision }
-        return isRoot(caller) || needs.allSatisfy { allows(caller.name, $0.right, $0.range) } ? nil : .permissionDenied
+
+        let isPermitted = isRoot(caller) || needs.allSatisfy { allows(caller.name, $0.right, $0.range) }
+        return isPermitted ? nil : .permissionDenied
     }
 
     private func isRoot(_ caller: Caller) -> Bool { users[caller.name]?.contains(Self.root) == true }

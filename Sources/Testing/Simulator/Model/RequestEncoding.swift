@@ -139,7 +139,8 @@ extension Response {
             }
 
             var inner = ProtoReader(try reader.bytes())
-            var (member, kind): (UInt64, UInt64) = (0, 0)
+            var member: UInt64 = 0
+            var kind: UInt64 = 0
             while let tag = try inner.nextField() {
                 switch tag {
                 case .varint(1): member = try inner.uint64()

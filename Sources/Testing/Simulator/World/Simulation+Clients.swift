@@ -27,7 +27,9 @@ extension Simulation {
 
         guard phase == .safety || phase == .majority else { return }
         let period = 2 * Duration.second
-        if options.hasLulls, phase == .safety, now / period % 2 == 1 { return goOn(index, after: period) }
+        let isLull = options.hasLulls && phase == .safety && now / period % 2 == 1
+        if isLull { return goOn(index, after: period) }
+
         try ask(index)
     }
 
@@ -46,7 +48,9 @@ extension Simulation {
     /// Chooses a member and a request for the client, and sends the request.
     private func ask(_ index: Int) throws(Violation) {
         let isStuck = phase != .safety && !isMember(machines[clients[index].member])
-        if clients[index].random.chance(oneIn: 5) || isStuck || !machines[clients[index].member].acceptsClients {
+        let reconnects =
+            clients[index].random.chance(oneIn: 5) || isStuck || !machines[clients[index].member].acceptsClients
+        if reconnects {
             clients[index].member = clients[index].random.next(in: 0..<machines.count)
         }
         if clients[index].revoked != nil, let leader = machines.first(where: { $0.driver?.isPrimary == true }) {
@@ -247,8 +251,8 @@ extension Simulation {
             counters.leaseLists += 1
             // The rows follow the header.
             let start = LeaseLeasesResponse(header: Self.leaseHeader).encodedSize
-            let row = LeaseLeasesResponse(header: Self.leaseHeader, leases: [LeaseStatus(id: lease)]).encoded().array[
-                start...]
+            let listOfOne = LeaseLeasesResponse(header: Self.leaseHeader, leases: [LeaseStatus(id: lease)]).encoded()
+            let row = listOfOne.array[start...]
             try check(lease, isAlive: answer.array[start...].firstRange(of: row) != nil, asked)
         default: throw Violation("answers", "request \(id) gets the response to a lease request")
         }

@@ -29,7 +29,8 @@ extension Simulation {
 
         // A wrong state can be identified only by a majority of right states, so nothing else is damaged meanwhile.
         let isRight = machines.allSatisfy { $0.wrongSince == nil && $0.driver?.alter == nil }
-        guard canLoseMember || options.repairs && isRight && random.chance(oneIn: 2) else { return }
+        let mayDamage = canLoseMember || (options.repairs && isRight && random.chance(oneIn: 2))
+        guard mayDamage else { return }
 
         var kinds: [() throws(Violation) -> Void] = []
         if options.flipsLogBits { kinds.append(flipLogBit) }
@@ -46,14 +47,15 @@ extension Simulation {
     /// spare machine is free. Every voter has the newest configuration in its store; otherwise it could still count on
     /// removed members.
     private var canLoseMember: Bool {
-        configuration.voters.count >= 3 && configuration.learners.isEmpty && pendingChange == nil
-            && machines.contains { $0.status == .absent }
-            && configuration.voters.allSatisfy { id in
-                guard let machine = machine(id), isSound(machine), let store = machine.driver?.core.store else {
-                    return false
-                }
-                return store.numbers().persistedIndex >= configurationIndex
+        let isStable = configuration.voters.count >= 3 && configuration.learners.isEmpty && pendingChange == nil
+        guard isStable, machines.contains(where: { $0.status == .absent }) else { return false }
+
+        return configuration.voters.allSatisfy { id in
+            guard let machine = machine(id), isSound(machine), let store = machine.driver?.core.store else {
+                return false
             }
+            return store.numbers().persistedIndex >= configurationIndex
+        }
     }
 
     /// Returns whether the member has no damage of any kind, and none is planned for it.
@@ -187,7 +189,8 @@ extension Simulation {
         machine.logDamage = nil
 
         let mayBeBehind = options.fillsDisks || options.flipsRecordBits
-        if !options.damagesCatalogs, opening.catalogFault != nil || opening.scannedVersions > 0 && !mayBeBehind {
+        let missedCatalog = opening.catalogFault != nil || (opening.scannedVersions > 0 && !mayBeBehind)
+        if !options.damagesCatalogs, missedCatalog {
             throw Violation("catalog", "member \(machine.id.rawValue) does not start from its catalog: \(opening)")
         }
 
@@ -292,11 +295,10 @@ extension Simulation {
         if let pendingChange, now < pendingChange.askedAt + 10 * Duration.second { return }
 
         let leaders = machines.filter { $0.status == .running && $0.driver?.isLeader == true }
-        guard
-            let leader = leaders.max(by: { a, b in
-                (a.driver?.core.replica.term ?? .zero) < (b.driver?.core.replica.term ?? .zero)
-            }), let driver = leader.driver
-        else { return }
+        let newestLeader = leaders.max { a, b in
+            (a.driver?.core.replica.term ?? .zero) < (b.driver?.core.replica.term ?? .zero)
+        }
+        guard let leader = newestLeader, let driver = leader.driver else { return }
 
         let state = driver.core.stateMachine.published.withLock { $0 }
         if try replaceMember(state, leader) { return }

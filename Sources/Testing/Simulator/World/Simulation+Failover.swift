@@ -17,13 +17,16 @@ extension Simulation {
     func runFailover(_ failure: LeaderFailure) throws(Violation) {
         beginPhase(.failover)
         let (leader, driver) = try calmLeader()
-        let (followers, term, crashes) = (finalMembers.filter { $0 !== leader }, driver.raft.term, counters.crashes)
+        let followers = finalMembers.filter { $0 !== leader }
+        let term = driver.raft.term
+        let crashes = counters.crashes
 
         counters.failovers += 1
         switch failure {
         case .silence: pause(leader, nanoseconds: Self.failoverNanoseconds)
         case .stalledDisk:
-            (driver.isLogStalled, driver.logBusySince) = (true, leader.clock.now(at: now))
+            driver.isLogStalled = true
+            driver.logBusySince = leader.clock.now(at: now)
             put(at: leader)
         case .stop: driver.isStopping = true
         }
@@ -35,7 +38,9 @@ extension Simulation {
                 || counters.crashes > crashes
         }
 
-        (driver.isLogStalled, driver.logBusySince, driver.isStopping) = (false, nil, false)
+        driver.isLogStalled = false
+        driver.logBusySince = nil
+        driver.isStopping = false
         schedule(leader)
         try runConvergence()
     }
@@ -43,7 +48,8 @@ extension Simulation {
     /// Waits until the faults have no effects any more, and all members serve and follow one leader. A store-only
     /// member must have handed the leadership over by then.
     func calmLeader() throws(Violation) -> (Machine, MemberDriver) {
-        let (members, calm) = (finalMembers, now + Self.calmNanoseconds)
+        let members = finalMembers
+        let calm = now + Self.calmNanoseconds
         var found: (Machine, MemberDriver)?
         try expect("liveness", "the idle cluster has no leader", within: 60 * Duration.second) {
             guard now > calm, let leader = readyLeader, let driver = leader.driver else { return false }

@@ -130,8 +130,8 @@ extension Simulation {
         guard let asked = call.asked else { return }
 
         let target = machines[asked.member]
-        let isBroken =
-            !target.isUp || target.life != asked.life || isCut(call, asked.member) && random.chance(oneIn: 8)
+        let hasLeaderExited = !target.isUp || target.life != asked.life
+        let isBroken = hasLeaderExited || (isCut(call, asked.member) && random.chance(oneIn: 8))
         if isBroken || driver.now >= call.call.deadline {
             try execute(call.call.next(after: .connectionLost, now: driver.now), call, nil)
         } else if call.call.isObsolete(asked: target.id, leader: driver.core.replica.leader) {

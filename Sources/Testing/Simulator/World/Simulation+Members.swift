@@ -32,19 +32,30 @@ extension Simulation {
         } catch let violation as Violation {
             throw violation
         } catch {
-            if isRefusal(of: machine, error) { return giveUpStore(of: machine) }
-            let mayFail = machine.isHarmed || machine.isDiskFull
-            machine.isHarmed = false
-            trace.note(.startFailed, time: now, member: machine.index, UInt64(machine.life))
-            guard mayFail else {
-                throw Violation("start", "member \(machine.id.rawValue) does not start: \(error)")
-            }
-            machine.die(losesPower: false)
-            queue.add(.start(member: machine.index), at: now + time(50_000_000..<1_000_000_000))
-            return
+            return try handleFailedStart(of: machine, error)
         }
 
+        try finishStart(of: machine)
+    }
+
+    private func handleFailedStart(of machine: Machine, _ error: any Error) throws(Violation) {
+        if isRefusal(of: machine, error) { return giveUpStore(of: machine) }
+
+        let mayFail = machine.isHarmed || machine.isDiskFull
+        machine.isHarmed = false
+        trace.note(.startFailed, time: now, member: machine.index, UInt64(machine.life))
+        guard mayFail else {
+            throw Violation("start", "member \(machine.id.rawValue) does not start: \(error)")
+        }
+
+        machine.die(losesPower: false)
+        queue.add(.start(member: machine.index), at: now + time(50_000_000..<1_000_000_000))
+    }
+
+    /// Checks the state with which a new process has started, and connects the process to the cluster.
+    private func finishStart(of machine: Machine) throws(Violation) {
         guard let driver = machine.driver else { return }
+
         let core = driver.core
         if core.recovery.tornBytes > 0 { counters.tornTails += 1 }
         trace.note(
@@ -57,7 +68,7 @@ extension Simulation {
             return giveUpStore(of: machine)
         }
 
-        machine.simulatedWatches.map { _ in scheduleTick(machine) }
+        if machine.simulatedWatches != nil { scheduleTick(machine) }
         openLinks(of: machine)
         if phase != .restoration { try beginPublication(machine, core) }
         try absorb(machine)
@@ -338,7 +349,9 @@ extension Simulation {
 
         switch request {
         case .revoke(let lease):
-            if id >> 48 == 0 {
+            // The IDs of a member's own requests have the machine's number in their upper 16 bits.
+            let isFromClient = id >> 48 == 0
+            if isFromClient {
                 leases.revoked(lease)
             } else if history[entry.index]?.answer.result == .done {
                 try leases.expired(lease, now: now)

@@ -92,7 +92,8 @@ extension Simulation {
     private func drawChange(_ members: [ClusterMember]) -> (LeaderRequest, MemberRequest)? {
         if random.chance(oneIn: 5) {
             // Two members can draw the same URL. The second one is refused.
-            let (id, host) = (members[random.next(in: 0..<members.count)].id, random.next(in: 0..<4))
+            let id = members[random.next(in: 0..<members.count)].id
+            let host = random.next(in: 0..<4)
             return (.memberUpdate, MemberRequest(id: id.rawValue, peerURLs: ["http://moved\(host):2380"]))
         }
 
@@ -120,7 +121,8 @@ extension Simulation {
         else { return }
         try answers.changeTaken(request.requestID)
 
-        var (voters, learners) = (configuration.voters, configuration.learners)
+        var voters = configuration.voters
+        var learners = configuration.learners
         switch request.change {
         case .add(let member, _): if member.isLearner { learners.append(member.id) } else { voters.append(member.id) }
         case .promote(let id):

@@ -51,7 +51,8 @@ extension Simulation {
         try settle()
 
         let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey].contains(mishap)
-        switch voters.count == 2 && !suitsPair ? .halfOfPair : mishap {
+        let chosen: Mishap = voters.count == 2 && !suitsPair ? .halfOfPair : mishap
+        switch chosen {
         case .missingMount: try missMount(voters)
         case .lostMajority: try loseMajority(voters)
         case .wipedFirstMember: try wipeFirstMember(voters)
@@ -71,7 +72,9 @@ extension Simulation {
 
         // The victim boots on an empty disk, and recovers from the other members.
         leaveOut([victim])
-        let (fileSystem, backend, note) = (victim.fileSystem, victim.backend, victim.note)
+        let fileSystem = victim.fileSystem
+        let backend = victim.backend
+        let note = victim.note
         emptyDisk(of: victim)
         try recover(victim)
 
@@ -83,7 +86,9 @@ extension Simulation {
         try pass(seconds: 5)
 
         // The old disk returns. The victim and the laggards all lack those writes, so they must not elect a leader.
-        (victim.fileSystem, victim.backend, victim.note) = (fileSystem, backend, note)
+        victim.fileSystem = fileSystem
+        victim.backend = backend
+        victim.note = note
         counters.oldDisks += 1
         for machine in laggards + [victim] { try bringBack(machine) }
         try pass(seconds: 10)
@@ -193,7 +198,8 @@ extension Simulation {
         if !isEmptied, random.chance(oneIn: 2) { deleteSideFiles(of: victim) }
 
         for machine in voters[1...] { try bringBack(machine) }
-        if voters.count == 2, allRestart, isEmptied { try expectWait(of: victim) } else { try recover(victim) }
+        let needsOperator = voters.count == 2 && allRestart && isEmptied
+        if needsOperator { try expectWait(of: victim) } else { try recover(victim) }
         if voters.count == 2 { counters.pairRecoveries += 1 }
         try expect(voters, keep: revision)
     }

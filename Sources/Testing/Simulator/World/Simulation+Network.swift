@@ -91,7 +91,8 @@ extension Simulation {
 
         var answer = Message(
             type: .propose, to: lost.from, from: lost.to, logTerm: lost.logTerm, context: lost.context)
-        (answer.nonce, answer.echo) = (lost.echo, lost.nonce)
+        answer.nonce = lost.echo
+        answer.echo = lost.nonce
         hand(machines[envelope.from], .message(answer))
     }
 
@@ -232,7 +233,8 @@ extension Simulation {
             if transfer.wasFlipped { throw Violation("snapshot", "a stream with a flipped bit is taken for whole") }
             try install(transfer, number)
         case .notNews:
-            (transfers[number], receiver.incomingTransfer) = (nil, nil)
+            transfers[number] = nil
+            receiver.incomingTransfer = nil
             hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: false))
         case .otherHistory(_, let proof) where phase == .restoration:
             hand(receiver, .message(proof))

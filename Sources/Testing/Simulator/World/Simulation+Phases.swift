@@ -48,7 +48,8 @@ extension Simulation {
         for machine in machines where machine.status == .down && !machine.isLeftOut { try start(machine) }
         healedAt = now
 
-        let (endTime, endStep) = (now + Self.progressBound, step + Self.phaseStepsMax)
+        let endTime = now + Self.progressBound
+        let endStep = step + Self.phaseStepsMax
         // Clients get some time to use the members that have just restarted.
         let earliestEnd = now + 2 * Duration.second
         while !hasProgressed || unnoticed != nil || now < earliestEnd {
@@ -65,9 +66,8 @@ extension Simulation {
 
     /// Keeps a minority of the voters away, unless the voters may change.
     private func leaveOutMinority() {
-        guard !options.changesMembers, !options.hasDamage, options.memberCount > 2, random.chance(oneIn: 2) else {
-            return
-        }
+        let hasFixedVoters = !options.changesMembers && !options.hasDamage
+        guard hasFixedVoters, options.memberCount > 2, random.chance(oneIn: 2) else { return }
 
         let first = random.next(in: 0..<options.memberCount)
         for offset in 0..<(options.memberCount - 1) / 2 {
@@ -83,7 +83,8 @@ extension Simulation {
         for machine in machines { machine.isLeftOut = false }
         for machine in machines where machine.status == .down { try start(machine) }
 
-        let (endTime, endStep) = (now + Self.convergenceBound, step + Self.phaseStepsMax)
+        let endTime = now + Self.convergenceBound
+        let endStep = step + Self.phaseStepsMax
         while true {
             let goesOn = try advance()
             if step % 16 == 0, try hasConverged() { break }

@@ -51,7 +51,8 @@ extension Simulation {
     private func execute(_ next: Publication.Step, at machine: Machine) throws(Violation) {
         guard let driver = machine.driver, let startup = machine.front?.startup else { return }
         driver.now = machine.clock.now(at: now)
-        let (step, path) = (startup.step + 1, OwnerPath(driver: driver))
+        let step = startup.step + 1
+        let path = OwnerPath(driver: driver)
         machine.front?.startup?.step = step
 
         // `expireRequests` does nothing once the faults have ended, so reads and proposals get a time limit here.

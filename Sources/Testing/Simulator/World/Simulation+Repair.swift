@@ -19,8 +19,10 @@ extension Simulation {
         let victims = (0..<random.next(in: 1..<(voters.count + 1) / 2)).map { voters[(first + $0) % voters.count] }
 
         let known = victims.map { $0.servedIndex ?? LogIndex(.max) }.max() ?? .zero
-        guard voters.allSatisfy({ isSound($0) && $0.driver?.core.store.numbers().persistedIndex ?? .zero >= known })
-        else { return }
+        let areVictimsKnown = voters.allSatisfy {
+            isSound($0) && $0.driver?.core.store.numbers().persistedIndex ?? .zero >= known
+        }
+        guard areVictimsKnown else { return }
 
         for machine in victims {
             kill(machine, losesPower: false, delay: time(10_000_000..<3_000_000_000))
@@ -53,14 +55,15 @@ extension Simulation {
     /// False if so many members are damaged that the cluster must wait for its operator. A member that lags may still
     /// need a quorum of an earlier configuration.
     var hasIntactQuorum: Bool {
-        !options.repairs
-            || configurations.allSatisfy { state in
-                let intact = state.voters.compactMap { machine($0) }.filter { machine in
-                    !machine.isForgetful && !machine.needsRepair && !machine.isRecordFlipped
-                        && (machine.status != .removed || !hasDamagedMember)
-                }
-                return intact.count > state.voters.count / 2
+        guard options.repairs else { return true }
+
+        return configurations.allSatisfy { state in
+            let intact = state.voters.compactMap { machine($0) }.filter { machine in
+                let isUndamaged = !machine.isForgetful && !machine.needsRepair && !machine.isRecordFlipped
+                return isUndamaged && (machine.status != .removed || !hasDamagedMember)
             }
+            return intact.count > state.voters.count / 2
+        }
     }
 
     private var hasDamagedMember: Bool { machines.contains { $0.isForgetful || $0.needsRepair } }
@@ -101,10 +104,10 @@ extension Simulation {
     }
 
     func endRecoveryIfComplete(_ machine: Machine, _ driver: MemberDriver) {
-        guard machine.isForgetful, driver.hasBegun, !driver.raft.isRecovering, !driver.raft.isEmpty,
-            !driver.raft.isAcceptingLoss,
-            (try? machine.lostLog.endRecovery()) != nil
-        else { return }
+        guard machine.isForgetful, driver.hasBegun else { return }
+
+        let hasRecovered = !driver.raft.isRecovering && !driver.raft.isEmpty && !driver.raft.isAcceptingLoss
+        guard hasRecovered, (try? machine.lostLog.endRecovery()) != nil else { return }
 
         machine.isForgetful = false
         counters.recoveries += 1
@@ -115,7 +118,8 @@ extension Simulation {
         var message = message
         if options.bug == .trustWiped { message.knowsReceiver = false }
         if options.bug == .forgetFences { message.fence = .zero }
-        if options.bug == .vouchAlways, message.type == .vote || message.type == .preVote, message.context.isEmpty {
+        let requestsVote = message.type == .vote || message.type == .preVote
+        if options.bug == .vouchAlways, requestsVote, message.context.isEmpty {
             message.context = Message.vouchContext
         }
         if options.bug == .trustStalePartner, message.context == Message.vouchContext { message.commit = LogIndex(1) }

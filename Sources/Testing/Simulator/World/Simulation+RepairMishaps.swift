@@ -119,8 +119,9 @@ extension Simulation {
             var step = removal.next(isLeader: true, situation)
             if case .checkAgain = step { step = removal.next(isLeader: true, situation) }
 
-            let left: Int = situation.table.voters.count - 1
-            if case .propose = step, left - 1 <= left / 2 {
+            let remainingVoters: Int = situation.table.voters.count - 1
+            let losesQuorum = remainingVoters - 1 <= remainingVoters / 2
+            if case .propose = step, losesQuorum {
                 throw Violation("mishap", "member \(sound.id.rawValue) is removed, and leaves no quorum for a recovery")
             }
         }

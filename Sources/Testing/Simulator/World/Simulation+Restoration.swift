@@ -35,7 +35,8 @@ extension Simulation {
 
         // The majority starts from the copies, and commits other writes.
         for (machine, (fileSystem, backend)) in zip(restored, copies) {
-            (machine.fileSystem, machine.backend) = (fileSystem, backend)
+            machine.fileSystem = fileSystem
+            machine.backend = backend
             counters.disksRestored += 1
             try bringBack(machine)
         }

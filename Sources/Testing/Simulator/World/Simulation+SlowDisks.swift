@@ -45,7 +45,8 @@ extension Simulation {
     /// Writes at random members and times, so that the syncs overlap in different ways. Each write may wait for one
     /// running sync and then for its own, and the leader must not change.
     private func expectSteadyWrites(sync: UInt64) throws(Violation) {
-        let (members, crashes) = (finalMembers, counters.crashes)
+        let members = finalMembers
+        let crashes = counters.crashes
         let terms = members.map { $0.driver?.raft.term }
 
         var writes: [(id: UInt64, machine: Machine)] = []

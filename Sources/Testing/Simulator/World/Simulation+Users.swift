@@ -70,7 +70,9 @@ extension Client {
         guard let rootRoles = access.users[AccessModel.root] else { return .addUser(AccessModel.root) }
         if rootRoles.isEmpty { return .grantRole(user: AccessModel.root, role: AccessModel.root) }
 
-        let (user, role, range) = (pick(Self.users), pick(Self.roles), pick(Self.ranges))
+        let user = pick(Self.users)
+        let role = pick(Self.roles)
+        let range = pick(Self.ranges)
         if !random.chance(oneIn: 8) {
             guard let permissions = access.roles[role] else { return .addRole(role) }
             guard let held = access.users[user] else { return .addUser(user) }

@@ -81,7 +81,8 @@ extension Simulation {
 
         let isCalm = phase != .safety
         let slow = options.bug == .earlyProgress && watchers[index].random.chance(oneIn: 2)
-        if !slow, isCalm || !watchers[index].random.chance(oneIn: 4) {
+        let readsNow = !slow && (isCalm || !watchers[index].random.chance(oneIn: 4))
+        if readsNow {
             try receive(index, isCalm ? .max : watchers[index].random.next(in: 1..<20))
         }
 

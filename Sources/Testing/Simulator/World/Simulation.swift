@@ -96,38 +96,7 @@ package final class Simulation {
             var flags = MemberFlags(memberID: Self.member(index).id, cluster: cluster)
             flags.repairs = options.repairs
             flags.forceNewCluster = options.leavesForceOn && index == 0
-            var core = MemberOptions(dataDirectory: Machine.dataDirectory)
-            core.preVote = options.preVote && options.bug != .ignorePreVote
-            if options.bug == .voteWhileRecovering || options.bug == .acceptBlindly {
-                core.replica.listeningElections = 0
-            }
-
-            core.log.segmentBytes = options.segmentBytes
-            core.log.retainedBytes = options.retainedBytes
-            if options.sparesFlash {
-                core.log.paddedBytesMax = 768
-                (core.leases.deferredSecondsMin, core.leases.deferralNanoseconds) = (0, 300_000_000)
-            }
-            core.log.recyclesSegments = options.recyclesSegments
-
-            core.store.tailBytesMax = options.tailBytesMax
-            core.store.markBytesMin = options.markBytesMin
-            core.store.hashesCompactions = true
-            if options.actsLarge {
-                core.store.verifiedAtOpeningBytesMax = 0
-                core.store.batchDeletionsMax = 40
-                core.store.largeDeletionKeysMin = 2
-            }
-
-            if options.bug == .reuseTerms { core.firstTermStepMax = 1 }
-            core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
-            core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
-            // Few runs are without a leader for the default seven seconds.
-            if options.bug == .keepRefused { core.replica.heldTicksMax = 5 }
-            if options.stallsReads { core.replica.unappliedBytesMax = 30_000 }
-
-            core.hashStride = options.hashStride
-            core.leases.checkpointIntervalNanoseconds = options.checkpointSeconds * Duration.second
+            let core = drawMemberOptions()
 
             let drift = options.driftPermille
             let rate = UInt64(1000 - drift + random.next(in: 0..<2 * drift + 1))
@@ -136,10 +105,50 @@ package final class Simulation {
                 Machine(
                     index: index, options: core, flags: flags, clock: MachineClock(ratePermille: rate, start: start),
                     random: PRNG(seed: random.next())))
+
             machines[index].readsLater = options.stallsReads
             if index < options.memberCount { machines[index].status = .down }
             if options.hasTokens { machines[index].keys = index < members.count ? .founder(index) : MachineKeys() }
         }
+    }
+
+    /// The options of one member. The replica's byte limits are drawn for each member separately.
+    private func drawMemberOptions() -> MemberOptions {
+        var core = MemberOptions(dataDirectory: Machine.dataDirectory)
+        core.preVote = options.preVote && options.bug != .ignorePreVote
+        if options.bug == .voteWhileRecovering || options.bug == .acceptBlindly {
+            core.replica.listeningElections = 0
+        }
+
+        core.log.segmentBytes = options.segmentBytes
+        core.log.retainedBytes = options.retainedBytes
+        if options.sparesFlash {
+            core.log.paddedBytesMax = 768
+            core.leases.deferredSecondsMin = 0
+            core.leases.deferralNanoseconds = 300_000_000
+        }
+        core.log.recyclesSegments = options.recyclesSegments
+
+        core.store.tailBytesMax = options.tailBytesMax
+        core.store.markBytesMin = options.markBytesMin
+        core.store.hashesCompactions = true
+        if options.actsLarge {
+            core.store.verifiedAtOpeningBytesMax = 0
+            core.store.batchDeletionsMax = 40
+            core.store.largeDeletionKeysMin = 2
+        }
+
+        if options.bug == .reuseTerms { core.firstTermStepMax = 1 }
+        core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
+        core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
+        // Few runs are without a leader for the default seven seconds.
+        if options.bug == .keepRefused { core.replica.heldTicksMax = 5 }
+        if options.stallsReads { core.replica.unappliedBytesMax = 30_000 }
+
+        core.hashStride = options.hashStride
+        core.leases.checkpointIntervalNanoseconds = options.checkpointSeconds * Duration.second
+
+        return core
     }
 
     static func member(_ index: Int) -> ClusterMember {
@@ -171,7 +180,8 @@ package final class Simulation {
         } catch {
             // A cluster without an intact quorum must wait for its operator, so a lack of progress is no violation
             // then.
-            if error.checker != "liveness" || hasIntactQuorum || phase == .restoration { violation = error }
+            let mayWait = error.checker == "liveness" && !hasIntactQuorum && phase != .restoration
+            if !mayWait { violation = error }
         }
         return report(violation)
     }
