@@ -6,7 +6,7 @@ import NIOEmbedded
 /// Feeds `bytes` to one server connection in chunks, whose size the first byte selects. Then closes the connection if
 /// it is still open. The server detects HTTP/2 with gRPC, or HTTP/1.1, from the first bytes that it receives.
 func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
-    guard let pieceBytes = bytes.first.map({ Int($0) + 1 }) else { return }
+    guard let chunkBytes = bytes.first.map({ Int($0) + 1 }) else { return }
 
     let channel = EmbeddedChannel()
     let responder = NIOLoopBound(EchoResponder(), eventLoop: channel.eventLoop)
@@ -24,8 +24,8 @@ func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
 
     var rest = bytes.dropFirst()
     while !rest.isEmpty, channel.isActive {
-        _ = try? channel.writeInbound(ByteBuffer(bytes: rest.prefix(pieceBytes)))
-        rest = rest.dropFirst(pieceBytes)
+        _ = try? channel.writeInbound(ByteBuffer(bytes: rest.prefix(chunkBytes)))
+        rest = rest.dropFirst(chunkBytes)
         channel.embeddedEventLoop.run()
         while (try? channel.readOutbound(as: ByteBuffer.self)) != nil {}
     }

@@ -55,7 +55,7 @@ final class SeedPool: Sendable {
         // The calling thread is one of the jobs.
         work()
         for thread in threads { pthread_join(thread, nil) }
-        tell(isLast: true)
+        printProgress(isLast: true)
     }
 
     private func work() {
@@ -70,7 +70,7 @@ final class SeedPool: Sendable {
                 state.counters += report?.counters ?? SimulationCounters()
                 if report?.violation != nil || hasBackupFailed { state.failures += 1 }
             }
-            tell(isLast: false)
+            printProgress(isLast: false)
         }
     }
 
@@ -86,7 +86,7 @@ final class SeedPool: Sendable {
     }
 
     /// Prints the progress in one line, at most once a second.
-    private func tell(isLast: Bool) {
+    private func printProgress(isLast: Bool) {
         let now = ContinuousClock.now
         let line = state.withLock { state -> String? in
             guard isLast || now - state.lastLine >= .seconds(1) else { return nil }

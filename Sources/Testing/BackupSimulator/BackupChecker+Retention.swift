@@ -116,12 +116,12 @@ extension BackupChecker {
         }
 
         // Files before the oldest snapshot that any rule keeps are needless, unless they are pinned.
-        let line = files.filter { $0.name.kind == .snapshot && !$0.isBad }.map(\.name)
-        guard let count = rules.map(\.counts.newest).max(), line.count > count,
-            let oldest = position(of: line[line.count - count], in: cluster)
+        let snapshots = files.filter { $0.name.kind == .snapshot && !$0.isBad }.map(\.name)
+        guard let count = rules.map(\.counts.newest).max(), snapshots.count > count,
+            let oldest = position(of: snapshots[snapshots.count - count], in: cluster)
         else { return 0 }
         if rules.contains(where: { $0.counts.daily > 0 }) {
-            pinned += line.filter { name in line.first { day(of: $0) == day(of: name) } == name }
+            pinned += snapshots.filter { name in snapshots.first { day(of: $0) == day(of: name) } == name }
         }
 
         return files.filter { stored in

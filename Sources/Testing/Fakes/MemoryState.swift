@@ -54,11 +54,11 @@ struct MemoryState {
     }
 
     mutating func syncNames(of directory: String) {
-        var left: [MemoryNameChange] = []
+        var remaining: [MemoryNameChange] = []
         for change in pendingNames {
-            if change.directories.contains(directory) { durable.apply(change) } else { left.append(change) }
+            if change.directories.contains(directory) { durable.apply(change) } else { remaining.append(change) }
         }
-        pendingNames = left
+        pendingNames = remaining
         collect()
     }
 

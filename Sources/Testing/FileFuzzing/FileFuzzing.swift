@@ -34,9 +34,9 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
 
     /// The samples, each with the offsets that edits can choose. Long runs of zeros are left out, because most of a
     /// bbolt file is padding.
-    private static let samples: [(bytes: [UInt8], places: [Int])] = allCases.map { target in
+    private static let samples: [(bytes: [UInt8], offsets: [Int])] = allCases.map { target in
         let bytes: [UInt8] = SampleFiles.shared.bytes(of: target)
-        return (bytes, bytes.indices.filter { place in bytes[max(0, place - 16)...place].contains { $0 != 0 } })
+        return (bytes, bytes.indices.filter { offset in bytes[max(0, offset - 16)...offset].contains { $0 != 0 } })
     }
 
     /// The sample after the edits in `input`.
@@ -44,11 +44,11 @@ package enum FileFuzzTarget: CaseIterable, Sendable {
     /// An edit is a position (2 bytes), an operation (1 byte), and 1 to 8 bytes of data. Most operations overwrite
     /// bytes. Some insert or remove bytes, or truncate the file.
     package func edited(by input: some Collection<UInt8>, reseals: Bool) -> [UInt8] {
-        var (bytes, places) = Self.samples[Self.allCases.firstIndex(of: self) ?? 0]
+        var (bytes, offsets) = Self.samples[Self.allCases.firstIndex(of: self) ?? 0]
         var rest: ArraySlice<UInt8> = Array(input)[...]
 
         while let low = rest.popFirst(), let high = rest.popFirst(), let operation = rest.popFirst() {
-            let start: Int = min(places[(Int(high) << 8 | Int(low)) % places.count], bytes.count)
+            let start: Int = min(offsets[(Int(high) << 8 | Int(low)) % offsets.count], bytes.count)
             let data: ArraySlice<UInt8> = rest.prefix(Int(operation & 7) + 1)
             let end: Int = min(start + data.count, bytes.count)
             rest = rest.dropFirst(data.count)

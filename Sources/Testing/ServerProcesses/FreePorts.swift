@@ -10,15 +10,15 @@ package enum FreePorts {
     private static let range = 20_000..<32_000
     private static let blockSize = 100
     /// The ports of this process's latest block that no call has returned.
-    private static let left = Mutex<Range<Int>>(0..<0)
+    private static let unusedPorts = Mutex<Range<Int>>(0..<0)
 
     /// The first of `count` consecutive ports that no other call returns.
     package static func next(_ count: Int = 1) throws(ProcessFailure) -> Int {
-        try left.withLock { left throws(ProcessFailure) in
+        try unusedPorts.withLock { unusedPorts throws(ProcessFailure) in
             while true {
-                if left.count < count { left = try takeBlock() }
-                let ports = left.prefix(count)
-                left.removeFirst(count)
+                if unusedPorts.count < count { unusedPorts = try takeBlock() }
+                let ports = unusedPorts.prefix(count)
+                unusedPorts.removeFirst(count)
                 if ports.allSatisfy(canBind) { return ports.lowerBound }
             }
         }

@@ -63,8 +63,8 @@ package final class Guardian: Sendable {
     /// A negative `pid` stands for a process group.
     package func watch(_ pid: pid_t) { send("p \(pid)") }
     package func forget(_ pid: pid_t) { send("-p \(pid)") }
-    package func watch(mount folder: String) { send("m \(folder)") }
-    package func forget(mount folder: String) { send("-m \(folder)") }
+    package func watch(mount directory: String) { send("m \(directory)") }
+    package func forget(mount directory: String) { send("-m \(directory)") }
 
     /// Sends a command to the shell. A line is short enough for a single `write`.
     private func send(_ line: String) { _ = (line + "\n").withCString { write(descriptor, $0, strlen($0)) } }

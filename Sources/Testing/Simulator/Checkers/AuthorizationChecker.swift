@@ -9,7 +9,7 @@ enum AuthorizationChecker {
     static func check(_ given: Response, expected: Response, to request: Request, at index: LogIndex) throws(Violation)
     {
         guard given.authError != expected.authError else { return }
-        throw complaint("entry \(index.rawValue), \(request), returned \(given) instead of \(expected)")
+        throw violation("entry \(index.rawValue), \(request), returned \(given) instead of \(expected)")
     }
 
     /// Checks a member's decision on a read.
@@ -22,7 +22,7 @@ enum AuthorizationChecker {
         in history: CommittedHistory
     ) throws(Violation) {
         guard applied >= floor else {
-            throw complaint("a read is judged at entry \(applied.rawValue) after \(floor.rawValue) was acknowledged")
+            throw violation("a read is judged at entry \(applied.rawValue) after \(floor.rawValue) was acknowledged")
         }
 
         let access = history[applied]?.access ?? AccessModel()
@@ -30,10 +30,10 @@ enum AuthorizationChecker {
         guard refusal != expected.map({ RequestError.auth($0) }) else { return }
 
         let decision = refusal.map { "refused with \($0)" } ?? "allowed"
-        throw complaint("a read of \(range) by \(user) at entry \(applied.rawValue) is \(decision), against its roles")
+        throw violation("a read of \(range) by \(user) at entry \(applied.rawValue) is \(decision), against its roles")
     }
 
-    private static func complaint(_ message: String) -> Violation { Violation("authorization", message) }
+    private static func violation(_ message: String) -> Violation { Violation("authorization", message) }
 }
 
 extension Response {

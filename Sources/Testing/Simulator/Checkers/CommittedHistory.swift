@@ -87,7 +87,7 @@ package final class CommittedHistory {
     package func refuse(_ id: UInt64) throws(Violation) {
         guard proposed[id] != nil else { return }
         proposed[id]?.isRefused = true
-        if let index = proposed[id]?.index { throw complaint("request \(id) was applied at \(index) and then refused") }
+        if let index = proposed[id]?.index { throw violation("request \(id) was applied at \(index) and then refused") }
     }
 
     /// Checks an entry that a member has applied. Returns true if no other member applied it before.
@@ -103,10 +103,10 @@ package final class CommittedHistory {
         if isNew { try append(entry, id: id, seenTerm: seenTerm) }
 
         guard let item = self[entry.index] else {
-            throw complaint("entry \(entry.index.rawValue) is applied after \(lastIndex.rawValue)")
+            throw violation("entry \(entry.index.rawValue) is applied after \(lastIndex.rawValue)")
         }
         guard item.term == entry.term, item.payload == entry.payload, item.kind == entry.kind else {
-            throw complaint(
+            throw violation(
                 "entry \(entry.index.rawValue) of term \(entry.term.rawValue) is applied where another member has "
                     + "applied one of term \(item.term.rawValue)")
         }
@@ -115,11 +115,11 @@ package final class CommittedHistory {
             return isNew
         }
         guard let given = answer(request) else {
-            throw complaint("the response to request \(id) does not fit \(request)")
+            throw violation("the response to request \(id) does not fit \(request)")
         }
         try AuthorizationChecker.check(given, expected: item.answer, to: request, at: entry.index)
         if given != item.answer {
-            throw complaint(
+            throw violation(
                 "entry \(entry.index.rawValue), \(request), returned \(given) instead of \(item.answer)")
         }
 
@@ -134,13 +134,13 @@ package final class CommittedHistory {
         let isRequest = entry.kind == .normal && !entry.payload.isEmpty && LogRecord(entry) == nil
         if isRequest {
             guard let known = proposed[id], known.payload == entry.payload else {
-                throw complaint("entry \(entry.index.rawValue) was never proposed: request \(id), \(entry.payload)")
+                throw violation("entry \(entry.index.rawValue) was never proposed: request \(id), \(entry.payload)")
             }
             if let first = known.index {
-                throw complaint("request \(id) is applied twice, at \(first.rawValue) and \(entry.index.rawValue)")
+                throw violation("request \(id) is applied twice, at \(first.rawValue) and \(entry.index.rawValue)")
             }
             if known.isRefused {
-                throw complaint("request \(id) was refused, but is applied at \(entry.index.rawValue)")
+                throw violation("request \(id) was refused, but is applied at \(entry.index.rawValue)")
             }
 
             proposed[id]?.index = entry.index
@@ -155,5 +155,5 @@ package final class CommittedHistory {
                 seenTerm: seenTerm, compactRevision: model.compactRevision, access: access))
     }
 
-    private func complaint(_ message: String) -> Violation { Violation("state machine", message) }
+    private func violation(_ message: String) -> Violation { Violation("state machine", message) }
 }

@@ -18,8 +18,8 @@ package enum DivergenceChecker {
     }
 
     package static func check(_ views: [View]) throws(Violation) {
-        for (place, a) in views.enumerated() {
-            for b in views[(place + 1)...] where a.revision == b.revision && a.hash != b.hash {
+        for (position, a) in views.enumerated() {
+            for b in views[(position + 1)...] where a.revision == b.revision && a.hash != b.hash {
                 throw Violation(
                     "divergence",
                     "members \(a.member.rawValue) and \(b.member.rawValue) both serve revision \(a.revision), and differ"

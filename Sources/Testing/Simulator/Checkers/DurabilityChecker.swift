@@ -113,7 +113,7 @@ package struct DurabilityChecker {
             if isDurable { return }
         }
 
-        throw complaint(
+        throw violation(
             "entry \(entry.index.rawValue) of term \(entry.term.rawValue) is applied, but not on a quorum's disks")
     }
 
@@ -128,12 +128,12 @@ package struct DurabilityChecker {
         guard var disk = disks[member] else { return }
 
         if term < disk.promisedTerm {
-            throw complaint(
+            throw violation(
                 "member \(member.rawValue) promised term \(disk.promisedTerm.rawValue) and starts with \(term.rawValue)"
             )
         }
         if term == disk.voteTerm, disk.vote != .none, vote != disk.vote {
-            throw complaint(
+            throw violation(
                 "member \(member.rawValue) voted for \(disk.vote.rawValue) in term \(term.rawValue) and forgot it"
             )
         }
@@ -147,7 +147,7 @@ package struct DurabilityChecker {
                 break
             }
             guard index <= lastIndex, logTerm(index) == synced else {
-                throw complaint(
+                throw violation(
                     "member \(member.rawValue) lost entry \(index.rawValue) of term \(synced.rawValue), which it synced"
                 )
             }
@@ -167,10 +167,10 @@ package struct DurabilityChecker {
     /// Called when a member has caught up after all faults. It must have every acknowledged write.
     package func finish(_ member: MemberID, applied: LogIndex) throws(Violation) {
         guard applied >= acknowledged else {
-            throw complaint(
+            throw violation(
                 "member \(member.rawValue) ends at \(applied.rawValue), but \(acknowledged.rawValue) was acknowledged")
         }
     }
 
-    private func complaint(_ message: String) -> Violation { Violation("durability", message) }
+    private func violation(_ message: String) -> Violation { Violation("durability", message) }
 }

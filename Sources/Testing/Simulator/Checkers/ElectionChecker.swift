@@ -6,7 +6,7 @@ package import MartletPrimitives
 package struct ElectionChecker {
     private var leaders: [Term: MemberID] = [:]
     /// The members that no message can reach, each with the term that it must keep.
-    private var lonely: [MemberID: Term] = [:]
+    private var isolatedTerms: [MemberID: Term] = [:]
     /// Number of elected leaders.
     package private(set) var elections = 0
 
@@ -14,7 +14,7 @@ package struct ElectionChecker {
 
     /// Checks a member's role. Returns true if the member is a new leader.
     package mutating func check(_ member: MemberID, term: Term, isLeader: Bool) throws(Violation) -> Bool {
-        if let start = lonely[member], term > start {
+        if let start = isolatedTerms[member], term > start {
             throw Violation(
                 "election",
                 "the isolated member \(member.rawValue) raised its term from \(start.rawValue) to \(term.rawValue)"
@@ -36,5 +36,5 @@ package struct ElectionChecker {
     }
 
     /// Marks a member that no message can reach, with its current term. Nil removes the mark.
-    package mutating func setLonely(_ member: MemberID, term: Term?) { lonely[member] = term }
+    package mutating func setLonely(_ member: MemberID, term: Term?) { isolatedTerms[member] = term }
 }

@@ -27,29 +27,29 @@ package struct LinearizabilityChecker {
     package mutating func abandon(_ id: UInt64) { pending[id] = nil }
 
     /// Checks the response to a request that went through the log.
-    package mutating func complete(_ id: UInt64, _ answer: Response, in history: CommittedHistory) throws(Violation) {
-        guard let asked = pending.removeValue(forKey: id) else { throw complaint("request \(id) gets two responses") }
+    package mutating func complete(_ id: UInt64, _ response: Response, in history: CommittedHistory) throws(Violation) {
+        guard let sent = pending.removeValue(forKey: id) else { throw violation("request \(id) gets two responses") }
         guard let index = history.index(ofRequest: id), let item = history[index] else {
-            throw complaint("request \(id) has a response, but has not taken effect")
+            throw violation("request \(id) has a response, but has not taken effect")
         }
 
-        guard index > asked.floorIndex else {
-            throw complaint(
-                "request \(id) took effect at \(index.rawValue), before entry \(asked.floorIndex.rawValue), which was "
+        guard index > sent.floorIndex else {
+            throw violation(
+                "request \(id) took effect at \(index.rawValue), before entry \(sent.floorIndex.rawValue), which was "
                     + "acknowledged before the request began")
         }
 
-        guard item.answer == answer else {
-            throw complaint("request \(id) returned \(answer) instead of \(item.answer)")
+        guard item.answer == response else {
+            throw violation("request \(id) returned \(response) instead of \(item.answer)")
         }
-        guard answer.revision == 0 || answer.revision >= asked.floorRevision else {
-            throw complaint(
-                "the response to request \(id) has revision \(answer.revision) after \(asked.floorRevision)")
+        guard response.revision == 0 || response.revision >= sent.floorRevision else {
+            throw violation(
+                "the response to request \(id) has revision \(response.revision) after \(sent.floorRevision)")
         }
 
         floorIndex = max(floorIndex, index)
         // This is the revision in the header, not the store's newest one.
-        floorRevision = max(floorRevision, answer.revision)
+        floorRevision = max(floorRevision, response.revision)
     }
 
     /// Checks the response to a linearizable read.
@@ -60,9 +60,9 @@ package struct LinearizabilityChecker {
     package mutating func completeRead(
         _ id: UInt64, _ range: KeyRange, at: Int64, rows: [Record], revision: Int64, in history: CommittedHistory
     ) throws(Violation) {
-        guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) gets two responses") }
-        guard revision >= asked.floorRevision else {
-            throw complaint("read \(id) sees revision \(revision) after a response with \(asked.floorRevision)")
+        guard let sent = pending.removeValue(forKey: id) else { throw violation("read \(id) gets two responses") }
+        guard revision >= sent.floorRevision else {
+            throw violation("read \(id) sees revision \(revision) after a response with \(sent.floorRevision)")
         }
 
         try Self.check(range, at: at, rows: rows, revision: revision, in: history)
@@ -74,13 +74,13 @@ package struct LinearizabilityChecker {
         _ range: KeyRange, at: Int64, rows: [Record], revision: Int64, in history: CommittedHistory
     ) throws(Violation) {
         guard revision <= history.model.revision else {
-            throw complaint(
+            throw violation(
                 "a read sees revision \(revision), but no member has applied more than \(history.model.revision)")
         }
 
         let expected = history.model.records(range, at: at > 0 ? at : revision)
         guard rows == expected else {
-            throw complaint("a read of \(range) at \(at > 0 ? at : revision) returns \(rows) instead of \(expected)")
+            throw violation("a read of \(range) at \(at > 0 ? at : revision) returns \(rows) instead of \(expected)")
         }
     }
 
@@ -88,20 +88,20 @@ package struct LinearizabilityChecker {
     package mutating func refuseRead(
         _ id: UInt64, at: Int64, isCompacted: Bool, in history: CommittedHistory
     ) throws(Violation) {
-        guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) gets two responses") }
+        guard let sent = pending.removeValue(forKey: id) else { throw violation("read \(id) gets two responses") }
 
         if isCompacted {
             guard at < history.model.compactRevision else {
-                throw complaint("a read at \(at) is refused as compacted, but there was no such compaction")
+                throw violation("a read at \(at) is refused as compacted, but there was no such compaction")
             }
         } else {
-            guard at > asked.floorRevision else {
-                throw complaint("a read at \(at) is refused as future after a response with \(asked.floorRevision)")
+            guard at > sent.floorRevision else {
+                throw violation("a read at \(at) is refused as future after a response with \(sent.floorRevision)")
             }
         }
     }
 
-    private func complaint(_ message: String) -> Violation { Self.complaint(message) }
+    private func violation(_ message: String) -> Violation { Self.violation(message) }
 
-    private static func complaint(_ message: String) -> Violation { Violation("linearizability", message) }
+    private static func violation(_ message: String) -> Violation { Violation("linearizability", message) }
 }

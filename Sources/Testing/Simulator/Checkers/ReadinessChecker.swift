@@ -11,14 +11,14 @@ struct ReadinessChecker {
 
     func check(applied: LogIndex, members: [ClusterMember]) throws(Violation) {
         guard applied >= floor else {
-            throw complaint("at entry \(applied.rawValue), but clients saw \(floor.rawValue) before its start")
+            throw violation("at entry \(applied.rawValue), but clients saw \(floor.rawValue) before its start")
         }
         guard members.contains(where: { $0.id == member && $0.clientURLs == clientURLs }) else {
-            throw complaint("before its client URLs are published")
+            throw violation("before its client URLs are published")
         }
     }
 
-    private func complaint(_ text: String) -> Violation {
+    private func violation(_ text: String) -> Violation {
         Violation("readiness", "member \(member.rawValue) serves \(text)")
     }
 }

@@ -36,7 +36,7 @@ package struct ResponseChecker {
         _ id: UInt64, member: UInt64, asked: UInt64, now: UInt64, healthySince: UInt64?
     ) throws(Violation) {
         guard let healthySince, asked >= healthySince, now >= asked + Self.limit else { return }
-        throw complaint(
+        throw violation(
             "member \(member) has not responded to request \(id) within \((now - asked) / Duration.second) s, although "
                 + "there was no fault")
     }
@@ -63,8 +63,8 @@ package struct ResponseChecker {
     }
 
     private func denial(_ request: UInt64) -> Violation {
-        complaint("the membership change \(request) was refused, but has taken effect")
+        violation("the membership change \(request) was refused, but has taken effect")
     }
 
-    private func complaint(_ message: String) -> Violation { Violation("answers", message) }
+    private func violation(_ message: String) -> Violation { Violation("answers", message) }
 }

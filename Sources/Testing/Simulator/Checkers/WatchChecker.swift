@@ -35,15 +35,15 @@ package struct WatchChecker {
     package mutating func receive(
         _ events: [WatchedEvent], headerRevision: Int64, in history: CommittedHistory
     ) throws(Violation) {
-        guard let last = events.last?.record.modRevision else { throw complaint("a response without events") }
+        guard let last = events.last?.record.modRevision else { throw violation("a response without events") }
         guard last <= history.model.revision else {
-            throw complaint("an event has revision \(last), which no member has applied")
+            throw violation("an event has revision \(last), which no member has applied")
         }
-        guard headerRevision >= last else { throw complaint("a header of \(headerRevision) for events of \(last)") }
+        guard headerRevision >= last else { throw violation("a header of \(headerRevision) for events of \(last)") }
 
         let expected = history.model.changes(in: range, from: next, through: last)
         guard events.count == expected.count else {
-            throw complaint(
+            throw violation(
                 "revisions \(next) to \(last) have \(expected.count) events, but the watch received "
                     + "\(events.map { $0.record.modRevision })")
         }
@@ -55,16 +55,16 @@ package struct WatchChecker {
 
     private func check(_ event: WatchedEvent, _ change: Change, _ history: CommittedHistory) throws(Violation) {
         guard event.record == change.record, event.isDelete == change.isDelete else {
-            throw complaint("received \(event.record) instead of \(change.record)")
+            throw violation("received \(event.record) instead of \(change.record)")
         }
 
         if !wantsPrevious {
-            if event.previous != nil { throw complaint("an unrequested previous value: \(event)") }
+            if event.previous != nil { throw violation("an unrequested previous value: \(event)") }
         } else if event.previous != change.previous {
             // Only a previous value that was compacted before the event was sent may be missing.
             let isCompacted = event.previous == nil && change.record.modRevision <= history.model.compactRevision
             if !isCompacted {
-                throw complaint(
+                throw violation(
                     "the previous value at \(change.record.modRevision) is \(String(describing: event.previous)) "
                         + "instead of \(String(describing: change.previous))")
             }
@@ -74,12 +74,12 @@ package struct WatchChecker {
     /// Checks a progress response. Every event up to its revision must have been received.
     package mutating func progress(revision: Int64, in history: CommittedHistory) throws(Violation) {
         guard revision <= history.model.revision else {
-            throw complaint("progress at revision \(revision), which no member has applied")
+            throw violation("progress at revision \(revision), which no member has applied")
         }
 
         let missing = history.model.changes(in: range, from: next, through: revision)
         if let first = missing.first {
-            throw complaint(
+            throw violation(
                 "progress at revision \(revision) before the event of revision \(first.record.modRevision)")
         }
 
@@ -91,7 +91,7 @@ package struct WatchChecker {
     /// - Parameter revision: the compaction revision in the response.
     package func compacted(at revision: Int64, in history: CommittedHistory) throws(Violation) {
         guard revision <= history.model.compactRevision, next < revision else {
-            throw complaint(
+            throw violation(
                 "canceled as compacted at \(revision) while it was at \(next); the cluster is compacted at "
                     + "\(history.model.compactRevision)")
         }
@@ -100,8 +100,8 @@ package struct WatchChecker {
     /// Called at the end of a run. No event may be missing.
     package func finish(in history: CommittedHistory) throws(Violation) {
         let missing = history.model.changes(in: range, from: next, through: history.model.revision)
-        if let first = missing.first { throw complaint("the event of \(first.record.modRevision) never arrived") }
+        if let first = missing.first { throw violation("the event of \(first.record.modRevision) never arrived") }
     }
 
-    private func complaint(_ message: String) -> Violation { Violation("watch", "\(range.key): \(message)") }
+    private func violation(_ message: String) -> Violation { Violation("watch", "\(range.key): \(message)") }
 }

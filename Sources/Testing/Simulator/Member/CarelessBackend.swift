@@ -19,9 +19,9 @@ final class CarelessBackend: Backend, @unchecked Sendable {
     func commit(_ batch: PersistBatch) throws(StoreError) {
         var batch = batch
         let key: Bytes = "store/applied"
-        if bug == .lateAppliedIndex, let place = batch.meta.lastIndex(where: { $0.key == key }) {
-            let current = batch.meta[place]
-            if let late { batch.meta[place] = late }
+        if bug == .lateAppliedIndex, let position = batch.meta.lastIndex(where: { $0.key == key }) {
+            let current = batch.meta[position]
+            if let late { batch.meta[position] = late }
             late = current
         }
 

@@ -74,10 +74,10 @@ struct LogZones {
     /// Flips a bit in a synced record, or with `inTail` in the bytes after the last record. Returns nil if the log has
     /// no such bytes.
     func flip(_ fileSystem: MemoryFileSystem, inTail: Bool, _ random: inout PRNG) -> LogDamage? {
-        let places = inTail ? segments.suffix(1) : segments.filter { $0.proven > 0 }[...]
-        guard !places.isEmpty else { return nil }
+        let candidates = inTail ? segments.suffix(1) : segments.filter { $0.proven > 0 }[...]
+        guard !candidates.isEmpty else { return nil }
 
-        let segment = places[places.startIndex + random.next(in: 0..<places.count)]
+        let segment = candidates[candidates.startIndex + random.next(in: 0..<candidates.count)]
         let range = inTail ? segment.end..<min(segment.bytes.count, segment.end + 1024) : 0..<segment.proven
         guard !range.isEmpty else { return nil }
 

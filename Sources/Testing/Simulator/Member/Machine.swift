@@ -44,12 +44,12 @@ final class Machine {
 
     var status = Status.absent
     /// The number of the current process, from 1. Events carry it, so that those of an earlier process are ignored.
-    var life = 0
+    var incarnation = 0
     /// True once a process has got through its start.
     var hasStarted = false
     var driver: MemberDriver?
     var simulatedWatches: SimulatedWatches?
-    var front: SimulatedRequests?
+    var eventLoop: SimulatedRequests?
     var witness = RaftWitness()
     /// True for each owner whose next turn is in the event queue.
     var scheduled = Array(repeating: false, count: MemberTurn.allCases.count)
@@ -58,7 +58,7 @@ final class Machine {
     /// Number of turns that applied entries. Only some of them are followed by a digest of the meta entries.
     var appliedTurns = 0
     /// True if a fault explains a failed start of this machine.
-    var isHarmed = false
+    var hasInjectedFault = false
     /// The flipped bit in the log; nil if there is none since the last start.
     var logDamage: LogDamage?
     /// True if a bit of a stored record has flipped.
@@ -70,7 +70,7 @@ final class Machine {
     /// True if the machine must get another member's store before it starts.
     var needsRepair = false
     /// True from the loss of the log until the recovery is recorded on the disk.
-    var isForgetful = false
+    var hasLostLog = false
     /// The applied index at which the member first served clients.
     var servedIndex: LogIndex?
     /// The first wrongly applied entry; nil if the state is right.
@@ -94,7 +94,7 @@ final class Machine {
     /// True if the machine stays down until a later phase.
     var isLeftOut = false
     /// The time since when no message can reach the machine; nil if messages can.
-    var deafSince: UInt64?
+    var unreachableSince: UInt64?
 
     init(index: Int, options: MemberOptions, flags: MemberFlags, clock: MachineClock, random: PRNG) {
         self.index = index
@@ -109,7 +109,7 @@ final class Machine {
     }
 
     var isUp: Bool { status == .running || status == .paused }
-    var acceptsClients: Bool { isUp && front?.startup == nil }
+    var acceptsClients: Bool { isUp && eventLoop?.startup == nil }
 
     var lostLog: LostLog { LostLog(in: Self.logDirectory, fileSystem) }
     var markers: StartMarkers { StartMarkers(in: Self.logDirectory, fileSystem) }
@@ -128,7 +128,7 @@ final class Machine {
 
         driver = nil
         simulatedWatches = nil
-        front = nil
+        eventLoop = nil
         heldEvents = []
         incomingTransfer = nil
         status = .down
@@ -155,8 +155,8 @@ final class Machine {
         backend.setCapacity(bytes: .max)
     }
 
-    func beginLife() {
-        life += 1
+    func beginIncarnation() {
+        incarnation += 1
         scheduled = Array(repeating: false, count: scheduled.count)
     }
 
@@ -176,7 +176,7 @@ final class Machine {
         simulatedWatches = try SimulatedWatches(
             store: core.store, clusterID: core.identity.clusterID, memberID: id, readsLater: readsLater, random: &random
         )
-        front = SimulatedRequests(member: id, life: life)
+        eventLoop = SimulatedRequests(member: id, incarnation: incarnation)
 
         status = .running
         previousRun = .none

@@ -2,16 +2,16 @@
 struct MachineClock {
     /// The clock's speed in thousandths; 1000 is exact.
     let ratePermille: UInt64
-    private var anchor: UInt64 = 0
-    private var shown: UInt64
+    private var lastJumpTime: UInt64 = 0
+    private var readingAtLastJump: UInt64
 
     init(ratePermille: UInt64, start: UInt64) {
         self.ratePermille = ratePermille
-        shown = start
+        readingAtLastJump = start
     }
 
     /// The clock's reading at a time of the simulation.
-    func now(at time: UInt64) -> UInt64 { shown + (time - anchor) * ratePermille / 1000 }
+    func now(at time: UInt64) -> UInt64 { readingAtLastJump + (time - lastJumpTime) * ratePermille / 1000 }
 
     /// The time when the clock shows `reading`; `time` if it has passed that reading.
     func time(showing reading: UInt64, from time: UInt64) -> UInt64 {
@@ -20,7 +20,7 @@ struct MachineClock {
     }
 
     mutating func jump(nanoseconds: UInt64, at time: UInt64) {
-        shown = now(at: time) + nanoseconds
-        anchor = time
+        readingAtLastJump = now(at: time) + nanoseconds
+        lastJumpTime = time
     }
 }

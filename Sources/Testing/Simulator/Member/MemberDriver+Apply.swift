@@ -38,9 +38,9 @@ extension MemberDriver {
         let entries = items.flatMap(\.entries)
         invariant(entries.count == applyActions.answers.count, "an entry without a response")
 
-        for (entry, answer) in zip(entries, applyActions.answers) {
-            let outcome = try answer.outcome.complete { () throws(StoreError) in try core.store.makeReader() }
-            let result = Applied(requestID: answer.requestID, outcome: outcome)
+        for (entry, response) in zip(entries, applyActions.answers) {
+            let outcome = try response.outcome.complete { () throws(StoreError) in try core.store.makeReader() }
+            let result = Applied(requestID: response.requestID, outcome: outcome)
             output.applied.append(AppliedEntry(entry: entry, result: result))
         }
     }
@@ -60,9 +60,9 @@ extension MemberDriver {
     /// Replaces the payload of the first entry for which `alter` returns a replacement.
     private func altered(_ item: ApplyItem) -> ApplyItem {
         guard let alter, case .entries(var entries) = item else { return item }
-        for (place, entry) in entries.enumerated() {
+        for (position, entry) in entries.enumerated() {
             guard let payload = alter(entry) else { continue }
-            entries[place].payload = payload
+            entries[position].payload = payload
             output.alteredAt = entry.index
             self.alter = nil
             break

@@ -38,7 +38,7 @@ extension MemberDriver {
 
         var actions = actions
         let batches = actions.logItems.compactMap(\.batch)
-        let election = 10 * Self.tickNanoseconds
+        let electionTimeout = 10 * Self.tickNanoseconds
 
         switch bug {
         case .applyUncommitted: actions.committed += batches.flatMap(\.entries)
@@ -48,18 +48,18 @@ extension MemberDriver {
         case .staleRead: actions.published.servesReadsLocally = !actions.published.isLeader
         case .shortLease where isPrimary && !wasPrimary:
             core.lessor.demote()
-            core.lessor.promote(now: now - 4 * election, extend: 0)
+            core.lessor.promote(now: now - 4 * electionTimeout, extend: 0)
         case .keepRefused:
             for case .propose(let proposal) in events { bugState.proposals[proposal.id] = proposal }
             for (id, error) in actions.dropped where error == .noLeader {
                 if let proposal = bugState.proposals[id] { propose(proposal) }
             }
         case .yieldToEqual:
-            let isLate = logBusySince.map { now > $0 + election } ?? false
+            let isLate = logBusySince.map { now > $0 + electionTimeout } ?? false
             if isLate, actions.published.isLeader, events.isEmpty { deliver(.abdicate) }
         case .hastyElections:
             if core.replica.role != .candidate { bugState.candidateSince = now }
-            if now > bugState.candidateSince + election { core.replica.campaign() }
+            if now > bugState.candidateSince + electionTimeout { core.replica.campaign() }
         default: break
         }
         return actions
@@ -93,14 +93,14 @@ extension MemberDriver {
     /// `forget-vote` never writes batches that have only a term and a vote.
     func writeWithBug(_ items: [LogItem]) throws(WALError) {
         let batches = items.compactMap(\.batch)
-        let forgets = bug == .forgetVote && batches.allSatisfy { $0.entries.isEmpty && $0.hardState != nil }
-        let postponesWrite = bug == .skipSync || (forgets && !appender.isBehind)
+        let dropsVote = bug == .forgetVote && batches.allSatisfy { $0.entries.isEmpty && $0.hardState != nil }
+        let postponesWrite = bug == .skipSync || (dropsVote && !appender.isBehind)
         guard postponesWrite else {
             return try appender.write(items, into: &logActions)
         }
 
         try appender.write(bugState.unwritten + items.filter { $0.batch == nil }, into: &logActions)
-        bugState.unwritten = forgets ? [] : batches.map { .append($0) }
+        bugState.unwritten = dropsVote ? [] : batches.map { .append($0) }
         logActions.events = batches.suffix(1).map { .appendDurable(through: $0.number) }
         logActions.messages = batches.flatMap(\.messagesAfterAppend)
     }

@@ -33,10 +33,10 @@ struct SimulatedRequests {
     /// True if a check of the waiting proposals is in the event queue.
     var watchesBacklog = false
 
-    /// - Parameter life: the number of the member's current process.
-    init(member: MemberID, life: Int) {
+    /// - Parameter incarnation: the number of the member's current process.
+    init(member: MemberID, incarnation: Int) {
         // These identities differ from those of proposals, which the simulation assigns.
-        let identities = RequestIdentities(member: member, loop: 1, firstNumber: UInt64(life) << 24)
+        let identities = RequestIdentities(member: member, loop: 1, firstNumber: UInt64(incarnation) << 24)
         let backlog = ProposalBacklog(loopCount: 1, waitingBytes: ProposalBacklog.WaitingBytes())
         pending = PendingRequests(identities: identities, limits: Self.limits, backlog: backlog)
     }

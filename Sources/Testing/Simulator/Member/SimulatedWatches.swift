@@ -84,7 +84,7 @@ final class SimulatedWatches {
     private let state: State
     private var streams: [WatchStream] = []
     /// The newest revision that the hub was told of.
-    private var told: Int64
+    private var announcedRevision: Int64
     var isDiskStalled = false
 
     private final class State {
@@ -97,7 +97,7 @@ final class SimulatedWatches {
 
     /// - Parameter readsLater: False to read the disk within the hub's turn.
     init(store: Store, clusterID: UInt64, memberID: MemberID, readsLater: Bool, random: inout PRNG) throws(StoreError) {
-        told = store.currentRevision
+        announcedRevision = store.currentRevision
         self.store = store
 
         var configuration = WatchConfiguration()
@@ -123,7 +123,7 @@ final class SimulatedWatches {
 
     /// True if the event loop has something to do for watchers.
     var hasWork: Bool {
-        state.wantsTurn || told < store.currentRevision || !state.finished.isEmpty
+        state.wantsTurn || announcedRevision < store.currentRevision || !state.finished.isEmpty
             || !state.reads.isEmpty && !isDiskStalled
     }
 
@@ -136,8 +136,8 @@ final class SimulatedWatches {
             state.finished.append(then)
         }
 
-        told = store.currentRevision
-        hub.newRevisions(upTo: told)
+        announcedRevision = store.currentRevision
+        hub.newRevisions(upTo: announcedRevision)
         if state.wantsTurn {
             state.wantsTurn = false
             try hub.turn()

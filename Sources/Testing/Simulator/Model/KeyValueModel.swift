@@ -31,7 +31,7 @@ package struct KeyValueModel: Sendable {
     /// Sorted by kind, then by member.
     package private(set) var alarms: [Alarm] = []
     /// The members that were removed from the cluster. No alarm can be raised for them.
-    private var forgotten: [MemberID] = []
+    private var removedMembers: [MemberID] = []
     private let ttlSecondsMin: Int64
 
     package init(ttlSecondsMin: Int64 = 2) { self.ttlSecondsMin = ttlSecondsMin }
@@ -111,17 +111,17 @@ package struct KeyValueModel: Sendable {
         var concerned: [Alarm] = []
         switch action {
         case StateMachine.AlarmAction.activate:
-            if forgotten.contains(alarm.member) { break }
+            if removedMembers.contains(alarm.member) { break }
             if !alarms.contains(alarm) { alarms.append(alarm) }
             alarms.sort { ($0.kind.rawValue, $0.member) < ($1.kind.rawValue, $1.member) }
             concerned = [alarm]
         case StateMachine.AlarmAction.deactivate:
             // Clearing NOSPACE clears both of its reasons: the quota and the full disk.
-            let gone = alarms.filter {
+            let removed = alarms.filter {
                 $0 == alarm || $0.member == alarm.member && $0.kind.apiType == alarm.kind.rawValue
             }
-            if !gone.isEmpty { concerned = [alarm] }
-            alarms.removeAll { gone.contains($0) }
+            if !removed.isEmpty { concerned = [alarm] }
+            alarms.removeAll { removed.contains($0) }
         default: concerned = alarms.filter { $0.kind == alarm.kind }
         }
 
@@ -133,7 +133,7 @@ package struct KeyValueModel: Sendable {
     /// Removes the alarms of a member that was removed from the cluster.
     package mutating func forget(_ member: MemberID) {
         alarms.removeAll { $0.member == member }
-        forgotten.append(member)
+        removedMembers.append(member)
     }
 
     private func refusal(_ operations: [KeyOperation]) -> RequestError? {
@@ -158,7 +158,7 @@ package struct KeyValueModel: Sendable {
     /// Executes operations. Their changes get the next revision; without changes the revision stays.
     private mutating func perform(_ operations: [KeyOperation]) -> [OperationResult] {
         let next = revision + 1
-        var made: [Change] = []
+        var newChanges: [Change] = []
         var results: [OperationResult] = []
 
         for operation in operations {
@@ -169,31 +169,31 @@ package struct KeyValueModel: Sendable {
                     key: key, value: value, createRevision: previous?.createRevision ?? next, modRevision: next,
                     version: (previous?.version ?? 0) + 1, lease: lease)
                 add(record)
-                made.append(Change(record: record, isDelete: false, previous: previous))
+                newChanges.append(Change(record: record, isDelete: false, previous: previous))
                 results.append(.put(previous: wantsPrevious ? previous : nil))
             case .delete(let range, let wantsPrevious):
-                let gone = records(range, at: next)
-                for previous in gone {
+                let removed = records(range, at: next)
+                for previous in removed {
                     let tombstone = Record(key: previous.key, modRevision: next)
                     add(tombstone)
-                    made.append(Change(record: tombstone, isDelete: true, previous: previous))
+                    newChanges.append(Change(record: tombstone, isDelete: true, previous: previous))
                 }
-                results.append(.delete(count: Int64(gone.count), previous: wantsPrevious ? gone : []))
-            case .range(let range): results.append(.range(records(range, at: made.isEmpty ? revision : next)))
+                results.append(.delete(count: Int64(removed.count), previous: wantsPrevious ? removed : []))
+            case .range(let range): results.append(.range(records(range, at: newChanges.isEmpty ? revision : next)))
             }
         }
 
-        if !made.isEmpty {
+        if !newChanges.isEmpty {
             revision = next
-            changes.append(made)
+            changes.append(newChanges)
         }
         return results
     }
 
     private mutating func add(_ record: Record) {
         if histories[record.key] == nil {
-            let place = keys.firstIndex { $0 > record.key } ?? keys.count
-            keys.insert(record.key, at: place)
+            let position = keys.firstIndex { $0 > record.key } ?? keys.count
+            keys.insert(record.key, at: position)
         }
         histories[record.key, default: []].append(record)
     }

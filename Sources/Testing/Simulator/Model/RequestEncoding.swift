@@ -74,9 +74,9 @@ extension Response {
         case .refused(let error): self.init(.refused(error), revision: 0)
         case .deferred: return nil
         case .response(let bytes):
-            let answer = bytes.withUnsafeBytes { try? Response(decoding: $0, to: request) }
-            guard let answer else { return nil }
-            self = answer
+            let response = bytes.withUnsafeBytes { try? Response(decoding: $0, to: request) }
+            guard let response else { return nil }
+            self = response
         }
     }
 

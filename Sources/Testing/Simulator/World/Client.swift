@@ -37,7 +37,7 @@ struct Waiting {
     var client: Int
     var kind: Kind
     var member: Int
-    var askedAt: UInt64
+    var sentAt: UInt64
     /// The value of `LeaseChecker.jumpedNanoseconds` when the request was sent.
     var jumped: UInt64
     /// The last entry that was acknowledged when the request was sent.
@@ -80,7 +80,7 @@ extension Client {
         case 36..<42:
             let delete = KeyOperation.delete(KeyRange(key: key), wantsPrevious: random.chance(oneIn: 2))
             return .write(guarded(key, seen ?? 0, delete), key: number)
-        case 42..<47: return both(number, options)
+        case 42..<47: return multiKeyTransaction(number, options)
         case 47..<50:
             return .write(.single(.delete(Self.events, wantsPrevious: random.chance(oneIn: 2))), key: nil)
         case 50..<64: return .read(KeyRange(key: key), at: 0, key: number)
@@ -114,7 +114,7 @@ extension Client {
     }
 
     /// A transaction over several keys that reads between its writes.
-    private mutating func both(_ number: Int, _ options: SimulationOptions) -> Plan {
+    private mutating func multiKeyTransaction(_ number: Int, _ options: SimulationOptions) -> Plan {
         let other = Self.key(random.next(in: 0..<options.keyCount))
         let key = Self.key(number)
         var success: [KeyOperation] = [
@@ -150,16 +150,16 @@ extension Client {
     }
 
     /// Remembers the revisions and leases of a response.
-    mutating func learn(_ answer: Response, of request: Request, key: Int?) {
-        latestRevision = max(latestRevision, answer.revision)
-        switch answer.result {
+    mutating func learn(_ response: Response, of request: Request, key: Int?) {
+        latestRevision = max(latestRevision, response.revision)
+        switch response.result {
         case .lease(let id, _): leases.append(id)
         case .refused(.leaseNotFound): if !leases.isEmpty { leases.removeLast() }
-        case .single(.put): if let key { known[key] = answer.revision }
+        case .single(.put): if let key { known[key] = response.revision }
         case .txn(let succeeded, let results):
             guard let key else { return }
             if succeeded {
-                if case .delete = results.first { known[key] = 0 } else { known[key] = answer.revision }
+                if case .delete = results.first { known[key] = 0 } else { known[key] = response.revision }
             } else if case .range(let records) = results.first {
                 known[key] = records.first?.modRevision ?? 0
             }

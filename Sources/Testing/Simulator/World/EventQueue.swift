@@ -10,24 +10,24 @@ enum Duration {
 /// An event in the queue.
 enum SimulationEvent {
     /// An owner of a member has a turn. Ignored if the member has restarted since.
-    case turn(member: Int, life: Int, MemberTurn)
+    case turn(member: Int, incarnation: Int, MemberTurn)
     case deliver(Envelope)
     /// The transport tells a member that its messages do not reach a peer.
-    case unreachable(member: Int, life: Int, peer: Int)
+    case unreachable(member: Int, incarnation: Int, peer: Int)
     /// An established connection to a peer is broken.
-    case disconnected(member: Int, life: Int, peer: Int)
+    case disconnected(member: Int, incarnation: Int, peer: Int)
     /// A member's connection to another is open.
-    case connected(member: Int, life: Int, peer: Int)
+    case connected(member: Int, incarnation: Int, peer: Int)
     /// The next chunk of a snapshot's stream arrives.
     case snapshotChunk(transfer: Int)
     /// A client sends its next request, or stops waiting if `request` is still the current one.
     case client(Int, request: Int)
     /// An event loop checks whether there is room for the waiting proposals.
-    case backlog(member: Int, life: Int)
+    case backlog(member: Int, incarnation: Int)
     /// A request that only the leader can serve takes its next step.
     case forwardedCall(UInt64, attempt: Int, ForwardedCallStep)
     /// A process begins its `Publication` anew, unless it has got past this step.
-    case publication(member: Int, life: Int, step: Int)
+    case publication(member: Int, incarnation: Int, step: Int)
     /// A watch client opens a stream, or reads from its stream.
     case watcher(Int)
     /// The next random fault is injected.
@@ -35,7 +35,7 @@ enum SimulationEvent {
     /// A machine that is down starts its process again.
     case start(member: Int)
     /// A suspended process continues.
-    case resume(member: Int, life: Int)
+    case resume(member: Int, incarnation: Int)
     /// A member's log, store or state is damaged, so that the member needs a repair or a replacement.
     case damage
     /// The operator checks the cluster.

@@ -6,7 +6,7 @@ struct Envelope {
     let from: Int
     let to: Int
     /// The number of the sender's process. Messages of a dead process may still arrive.
-    let life: Int
+    let incarnation: Int
     var message: Message
 }
 
@@ -60,7 +60,7 @@ struct Network {
     }
 
     /// True if no message can reach `member`.
-    func isDeaf(_ member: Int) -> Bool { cuts.indices.allSatisfy { $0 == member || cuts[$0][member] > 0 } }
+    func isUnreachable(_ member: Int) -> Bool { cuts.indices.allSatisfy { $0 == member || cuts[$0][member] > 0 } }
 
     mutating func cut(_ links: [(from: Int, to: Int)]) { for link in links { cuts[link.from][link.to] += 1 } }
 

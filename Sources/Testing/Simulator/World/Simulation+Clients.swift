@@ -16,8 +16,8 @@ extension Simulation {
 
         if let id = clients[index].pending {
             if let asked = waiting[id] {
-                try answers.gaveUp(
-                    id, member: UInt64(asked.member) + 1, asked: asked.askedAt, now: now,
+                try responses.gaveUp(
+                    id, member: UInt64(asked.member) + 1, asked: asked.sentAt, now: now,
                     healthySince: isHealthy && isMember(machines[asked.member]) ? healedAt : nil)
             }
             trace.note(.abandon, time: now, UInt64(index), id)
@@ -28,9 +28,9 @@ extension Simulation {
         guard phase == .safety || phase == .majority else { return }
         let period = 2 * Duration.second
         let isLull = options.hasLulls && phase == .safety && now / period % 2 == 1
-        if isLull { return goOn(index, after: period) }
+        if isLull { return scheduleNextRequest(index, after: period) }
 
-        try ask(index)
+        try sendNextRequest(index)
     }
 
     /// True after all faults have ended. A run with damage never counts as healthy: a member with a wrong state sends
@@ -38,7 +38,7 @@ extension Simulation {
     var isHealthy: Bool { healedAt != nil && !options.hasDamage }
 
     /// Ends the client's current request. The next one follows after a pause.
-    private func goOn(_ index: Int, after pause: UInt64? = nil) {
+    private func scheduleNextRequest(_ index: Int, after pause: UInt64? = nil) {
         clients[index].pending = nil
         clients[index].request += 1
         let pause = pause ?? time(10_000..<options.thinkNanosecondsMax)
@@ -46,7 +46,7 @@ extension Simulation {
     }
 
     /// Chooses a member and a request for the client, and sends the request.
-    private func ask(_ index: Int) throws(Violation) {
+    private func sendNextRequest(_ index: Int) throws(Violation) {
         let isStuck = phase != .safety && !isMember(machines[clients[index].member])
         let reconnects =
             clients[index].random.chance(oneIn: 5) || isStuck || !machines[clients[index].member].acceptsClients
@@ -58,7 +58,7 @@ extension Simulation {
         }
 
         let machine = machines[clients[index].member]
-        guard machine.acceptsClients else { return goOn(index, after: time(5_000_000..<100_000_000)) }
+        guard machine.acceptsClients else { return scheduleNextRequest(index, after: time(5_000_000..<100_000_000)) }
 
         let id = nextRequestID + 1
         let change = options.changesUsers ? clients[index].planAccess(history.access) : nil
@@ -78,13 +78,13 @@ extension Simulation {
         trace.note(.invoke, time: now, member: machine.index, UInt64(index), id)
 
         // Some clients wait longer than the member's own time limit.
-        let patience = time(2_000_000_000..<16_000_000_000)
+        let timeout = time(2_000_000_000..<16_000_000_000)
         queue.add(
-            .client(index, request: clients[index].request), at: now + (isHealthy ? ResponseChecker.limit : patience))
+            .client(index, request: clients[index].request), at: now + (isHealthy ? ResponseChecker.limit : timeout))
 
         linearizability.invoke(id)
         waiting[id] = Waiting(
-            client: index, kind: kind, member: machine.index, askedAt: now, jumped: leases.jumpedNanoseconds,
+            client: index, kind: kind, member: machine.index, sentAt: now, jumped: leases.jumpedNanoseconds,
             floor: linearizability.floorIndex)
         try arrive(id, at: machine)
     }
@@ -96,29 +96,29 @@ extension Simulation {
         guard let asked = waiting[id], case .write(let request, let key) = asked.kind else { return }
         waiting[id] = nil
 
-        guard let answer = Response(outcome, to: request) else {
+        guard let response = Response(outcome, to: request) else {
             throw Violation("answers", "the response to \(request) cannot be decoded")
         }
-        try linearizability.complete(id, answer, in: history)
+        try linearizability.complete(id, response, in: history)
 
         let index = history.index(ofRequest: id) ?? .zero
         durability.acknowledged(index)
         counters.acknowledged += 1
-        countAccess(request, by: clients[asked.client].user, answer)
+        countAccess(request, by: clients[asked.client].user, response)
         trace.note(.acknowledge, time: now, member: machine.index, UInt64(asked.client), id, index.rawValue)
 
-        if case .grant(let lease, _) = request, case .lease(_, let ttl) = answer.result {
-            leases.renewed(lease, asked: asked.askedAt, jumped: asked.jumped, ttlSeconds: ttl)
+        if case .grant(let lease, _) = request, case .lease(_, let ttl) = response.result {
+            leases.renewed(lease, asked: asked.sentAt, jumped: asked.jumped, ttlSeconds: ttl)
         }
 
-        if let healedAt, asked.askedAt >= healedAt { hasProgressed = true }
-        clients[asked.client].learn(answer, of: request, key: key)
-        if case .revoke(let lease) = request, answer.result == .done {
+        if let healedAt, asked.sentAt >= healedAt { hasProgressed = true }
+        clients[asked.client].learn(response, of: request, key: key)
+        if case .revoke(let lease) = request, response.result == .done {
             leases.revocationAcknowledged(lease, now: now)
             clients[asked.client].revoked = lease
-            return goOn(asked.client, after: time(1000..<200_000))
+            return scheduleNextRequest(asked.client, after: time(1000..<200_000))
         }
-        goOn(asked.client)
+        scheduleNextRequest(asked.client)
     }
 
     /// Gives a client an error. Some errors promise that the request has no effect, now or later.
@@ -131,7 +131,7 @@ extension Simulation {
         linearizability.abandon(id)
         counters.refused += 1
         trace.note(.refuse, time: now, member: asked.member, UInt64(asked.client), id)
-        goOn(asked.client)
+        scheduleNextRequest(asked.client)
     }
 
     /// Ends a request without a response. The request may still take effect at any time.
@@ -141,7 +141,7 @@ extension Simulation {
         counters.abandoned += 1
         // Like a real client's balancer, the client connects to another member.
         clients[asked.client].member = clients[asked.client].random.next(in: 0..<machines.count)
-        goOn(asked.client)
+        scheduleNextRequest(asked.client)
     }
 
     /// Breaks the connections of all clients that wait for this member.
@@ -177,7 +177,7 @@ extension Simulation {
         if !driver.isCorrupt { try checkServing(machine) }
         if driver.isCorrupt || machine.wrongSince != nil {
             linearizability.abandon(context)
-            return goOn(asked.client)
+            return scheduleNextRequest(asked.client)
         }
 
         counters.reads += 1
@@ -206,7 +206,7 @@ extension Simulation {
             }
         }
 
-        goOn(asked.client)
+        scheduleNextRequest(asked.client)
     }
 
     /// Gives a client the result of a keep-alive: the time to live of the lease, or an error.
@@ -223,21 +223,21 @@ extension Simulation {
         if ttl > 0 {
             counters.keepAlives += 1
             trace.note(.keepAlive, time: now, member: asked.member, UInt64(lease), UInt64(ttl))
-            try leases.checkAlive(lease, asked: asked.askedAt)
-            leases.renewed(lease, asked: asked.askedAt, jumped: asked.jumped, ttlSeconds: ttl)
+            try leases.checkAlive(lease, asked: asked.sentAt)
+            leases.renewed(lease, asked: asked.sentAt, jumped: asked.jumped, ttlSeconds: ttl)
         } else if ttl == 0 {
             clients[asked.client].leases.removeAll { $0 == lease }
         }
 
-        goOn(asked.client)
+        scheduleNextRequest(asked.client)
     }
 
     /// Gives a client the remaining time of a lease whose grant it has seen, or the list of all leases.
     func respondToLeaseQuery(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         guard let asked = waiting[id] else { return }
 
-        let answer: Bytes
-        do { answer = try result.get() } catch { return try fail(id, error) }
+        let response: Bytes
+        do { response = try result.get() } catch { return try fail(id, error) }
         waiting[id] = nil
         linearizability.abandon(id)
 
@@ -246,23 +246,23 @@ extension Simulation {
             counters.leaseQuestions += 1
             let unknown = LeaseTimeToLiveResponse(
                 header: Self.leaseHeader, id: lease, timeToLiveSeconds: -1, grantedSeconds: 0, keys: [])
-            try check(lease, isAlive: answer != unknown.encoded(), asked)
+            try check(lease, isAlive: response != unknown.encoded(), asked)
         case .leaseList(let lease):
             counters.leaseLists += 1
             // The rows follow the header.
             let start = LeaseLeasesResponse(header: Self.leaseHeader).encodedSize
             let listOfOne = LeaseLeasesResponse(header: Self.leaseHeader, leases: [LeaseStatus(id: lease)]).encoded()
             let row = listOfOne.array[start...]
-            try check(lease, isAlive: answer.array[start...].firstRange(of: row) != nil, asked)
+            try check(lease, isAlive: response.array[start...].firstRange(of: row) != nil, asked)
         default: throw Violation("answers", "request \(id) gets the response to a lease request")
         }
 
-        goOn(asked.client)
+        scheduleNextRequest(asked.client)
     }
 
     private func check(_ lease: Int64, isAlive: Bool, _ asked: Waiting) throws(Violation) {
         if isAlive {
-            try leases.checkAlive(lease, asked: asked.askedAt)
+            try leases.checkAlive(lease, asked: asked.sentAt)
         } else if history.model.leases[lease] != nil {
             throw Violation("leases", "lease \(lease) is unknown after its grant was acknowledged")
         }
@@ -272,11 +272,13 @@ extension Simulation {
     private func readLocally(_ index: Int, _ machine: Machine, _ range: KeyRange, _ at: Int64) throws(Violation) {
         guard machine.status == .running, let driver = machine.driver,
             refusal(of: .range, isSerializable: true, driver) == nil
-        else { return goOn(index) }
+        else { return scheduleNextRequest(index) }
 
         try checkServing(machine)
-        if machine.wrongSince != nil { return goOn(index) }
-        guard try permitsRead(range, by: clients[index].user, floor: .zero, driver) else { return goOn(index) }
+        if machine.wrongSince != nil { return scheduleNextRequest(index) }
+        guard try permitsRead(range, by: clients[index].user, floor: .zero, driver) else {
+            return scheduleNextRequest(index)
+        }
 
         switch try read(range, at, driver) {
         case .rows(let rows, let revision):
@@ -293,7 +295,7 @@ extension Simulation {
         case .broken(let error): try stop(machine, .store(error))
         }
 
-        goOn(index)
+        scheduleNextRequest(index)
     }
 
     private func read(_ range: KeyRange, _ at: Int64, _ driver: MemberDriver) throws(Violation) -> ReadOutcome {

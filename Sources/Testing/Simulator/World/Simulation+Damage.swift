@@ -61,7 +61,7 @@ extension Simulation {
     /// Returns whether the member has no damage of any kind, and none is planned for it.
     func isSound(_ machine: Machine) -> Bool {
         !machine.isBroken && machine.logDamage == nil && !machine.isRecordFlipped && machine.wrongSince == nil
-            && machine.driver?.alter == nil && !isNamed(machine.id) && !machine.isForgetful && !machine.needsRepair
+            && machine.driver?.alter == nil && !isNamed(machine.id) && !machine.hasLostLog && !machine.needsRepair
     }
 
     private func drawVoter() -> Machine? {
@@ -177,7 +177,7 @@ extension Simulation {
         machine.die(losesPower: false)
         machine.isBroken = true
         counters.membersBroken += 1
-        trace.note(.broken, time: now, member: machine.index, UInt64(machine.life))
+        trace.note(.broken, time: now, member: machine.index, UInt64(machine.incarnation))
     }
 
     /// Checks a process that has started. It must have found any damage that is certain to be detectable.
@@ -233,14 +233,14 @@ extension Simulation {
         if options.bug == .ignoreDifferences { return }
         let marks = driver.ownMarks
         for other in machines where other !== machine && other.status == .running {
-            guard !network.isCut(from: machine.index, to: other.index), isMember(other), let hearer = other.driver
+            guard !network.isCut(from: machine.index, to: other.index), isMember(other), let receiver = other.driver
             else {
                 continue
             }
 
-            hearer.now = other.clock.now(at: now)
-            hearer.hear(marks, from: machine.id)
-            if options.stallsReads { hearer.hearProgress(marks, from: machine.id) }
+            receiver.now = other.clock.now(at: now)
+            receiver.hear(marks, from: machine.id)
+            if options.stallsReads { receiver.hearProgress(marks, from: machine.id) }
             try absorb(other)
             schedule(other)
         }
@@ -292,7 +292,7 @@ extension Simulation {
     /// Makes one repair: replaces a broken or wrong member, disarms an old alarm, or makes room.
     func operate() throws(Violation) {
         queue.add(.operate, at: now + time(200_000_000..<800_000_000))
-        if let pendingChange, now < pendingChange.askedAt + 10 * Duration.second { return }
+        if let pendingChange, now < pendingChange.sentAt + 10 * Duration.second { return }
 
         let leaders = machines.filter { $0.status == .running && $0.driver?.isLeader == true }
         let newestLeader = leaders.max { a, b in
@@ -322,18 +322,18 @@ extension Simulation {
     /// Takes the next step to repair or replace a damaged member. Returns false if there is nothing to do.
     private func replaceMember(_ state: PublishedState, _ leader: Machine) throws(Violation) -> Bool {
         let members = state.members
-        let bad = members.first { member in
+        let damaged = members.first { member in
             guard let machine = machine(member.id) else { return false }
             return machine.isBroken || machine.wrongSince != nil && state.isCorrupt(member.id)
         }
 
         guard !options.repairs else {
-            if let machine = bad.flatMap({ self.machine($0.id) }), machine.isUp { giveUpStore(of: machine) }
-            return bad != nil
+            if let machine = damaged.flatMap({ self.machine($0.id) }), machine.isUp { giveUpStore(of: machine) }
+            return damaged != nil
         }
 
-        if let bad {
-            try ask(for: .memberRemove, MemberRequest(id: bad.id.rawValue), at: leader)
+        if let damaged {
+            try ask(for: .memberRemove, MemberRequest(id: damaged.id.rawValue), at: leader)
             return true
         }
 
@@ -371,7 +371,7 @@ extension Simulation {
 
 extension MemberDriver.AppliedEntry {
     /// True if the member applied the entry without revealing the result, because an alarm CORRUPT names it.
-    var isSecret: Bool {
+    var isResultWithheld: Bool {
         if case .refused(.timeout) = result.outcome { true } else { false }
     }
 }

@@ -74,11 +74,11 @@ extension Simulation {
 
     /// Runs until `condition` holds, or reports a violation in the name of `checker`.
     func expect(
-        _ checker: String, _ complaint: String, within nanoseconds: UInt64, _ condition: () -> Bool
+        _ checker: String, _ message: String, within nanoseconds: UInt64, _ condition: () -> Bool
     ) throws(Violation) {
         let end = now + nanoseconds
         while !condition() {
-            guard try advance(), now < end else { throw Violation(checker, "\(complaint); \(status)") }
+            guard try advance(), now < end else { throw Violation(checker, "\(message); \(status)") }
         }
     }
 }

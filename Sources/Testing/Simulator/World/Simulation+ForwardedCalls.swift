@@ -20,11 +20,11 @@ struct ForwardedCall {
     let body: Body
     /// The member that received the client's request, and the number of its process.
     let member: Int
-    let life: Int
+    let incarnation: Int
     /// The number of the current attempt. Responses to earlier attempts are ignored.
     var attempt = 0
     /// The member that the current attempt asks, and the number of its process.
-    var asked: (member: Int, life: Int)?
+    var asked: (member: Int, incarnation: Int)?
     /// The leader's handling of a membership change.
     var proposal: MembershipProposal?
 
@@ -33,7 +33,7 @@ struct ForwardedCall {
         self.call = call
         self.body = body
         member = machine.index
-        life = machine.life
+        incarnation = machine.incarnation
     }
 }
 
@@ -42,12 +42,12 @@ enum ForwardedCallStep {
     /// The member that received the client's request starts an attempt.
     case attempt
     /// The same member checks whether it should continue to wait.
-    case look
+    case poll
     /// The request reaches the leader.
     case arrive(member: Int)
     /// The leader checks a membership change again.
-    case checkAgain(member: Int, life: Int)
-    case answered(Result<Bytes, RequestError>)
+    case checkAgain(member: Int, incarnation: Int)
+    case responded(Result<Bytes, RequestError>)
     /// The connection broke before the response arrived.
     case broken
 }
@@ -68,20 +68,20 @@ extension Simulation {
     func take(_ step: ForwardedCallStep, of id: UInt64, attempt: Int) throws(Violation) {
         guard let call = forwardedCalls[id], call.attempt == attempt else { return }
         let machine = machines[call.member]
-        guard machine.isUp, machine.life == call.life else {
+        guard machine.isUp, machine.incarnation == call.incarnation else {
             forwardedCalls[id] = nil
             return
         }
 
         switch step {
         case .arrive(let member): return try arrive(call, at: machines[member])
-        case .checkAgain(let member, let life):
+        case .checkAgain(let member, let incarnation):
             let leader = machines[member]
-            if leader.status == .running, leader.life == life, let driver = leader.driver {
+            if leader.status == .running, leader.incarnation == incarnation, let driver = leader.driver {
                 try propose(call, at: leader, driver)
             }
             return
-        case .attempt, .look, .answered, .broken: break
+        case .attempt, .poll, .responded, .broken: break
         }
 
         guard machine.status == .running, let driver = machine.driver else {
@@ -90,9 +90,9 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
         switch step {
         case .attempt: try beginAttempt(call, at: machine, driver)
-        case .look: try inspect(call, driver)
-        case .answered(.success(let bytes)): try finish(call, .success(bytes))
-        case .answered(.failure(let error)):
+        case .poll: try inspect(call, driver)
+        case .responded(.success(let bytes)): try finish(call, .success(bytes))
+        case .responded(.failure(let error)):
             try execute(call.call.next(after: LeaderCall.Failure(error), now: driver.now), call, error)
         case .broken: try execute(call.call.next(after: .connectionLost, now: driver.now), call, nil)
         case .arrive, .checkAgain: break
@@ -115,11 +115,11 @@ extension Simulation {
                 !network.isCut(from: machine.index, to: target.index)
             else { return try execute(call.call.next(after: .notSent, now: driver.now), call, nil) }
 
-            forwardedCalls[call.id]?.asked = (target.index, target.life)
+            forwardedCalls[call.id]?.asked = (target.index, target.incarnation)
             add(
                 .arrive(member: target.index), of: call,
                 at: network.arrival(from: machine.index, to: target.index, now: now))
-            add(.look, of: call, at: now + LeaderCall.retryNanoseconds)
+            add(.poll, of: call, at: now + LeaderCall.retryNanoseconds)
         case let step: try execute(step, call, nil)
         }
     }
@@ -130,14 +130,14 @@ extension Simulation {
         guard let asked = call.asked else { return }
 
         let target = machines[asked.member]
-        let hasLeaderExited = !target.isUp || target.life != asked.life
+        let hasLeaderExited = !target.isUp || target.incarnation != asked.incarnation
         let isBroken = hasLeaderExited || (isCut(call, asked.member) && random.chance(oneIn: 8))
         if isBroken || driver.now >= call.call.deadline {
             try execute(call.call.next(after: .connectionLost, now: driver.now), call, nil)
         } else if call.call.isObsolete(asked: target.id, leader: driver.core.replica.leader) {
             try execute(call.call.next(after: .notLeader, now: driver.now), call, nil)
         } else {
-            add(.look, of: call, at: now + LeaderCall.retryNanoseconds)
+            add(.poll, of: call, at: now + LeaderCall.retryNanoseconds)
         }
     }
 
@@ -145,8 +145,9 @@ extension Simulation {
         network.isCut(from: call.member, to: other) || network.isCut(from: other, to: call.member)
     }
 
-    /// - Parameter answered: the leader's error, if it responded with one.
-    private func execute(_ step: LeaderCall.Step, _ call: ForwardedCall, _ answered: RequestError?) throws(Violation) {
+    /// - Parameter leaderError: the leader's error, if it responded with one.
+    private func execute(_ step: LeaderCall.Step, _ call: ForwardedCall, _ leaderError: RequestError?) throws(Violation)
+    {
         let repeats = options.bug == .repeatChange && step == .fail(.connectionLost)
         switch repeats ? .retry : step {
         case .retry:
@@ -155,7 +156,7 @@ extension Simulation {
             guard let next = forwardedCalls[call.id] else { return }
             add(.attempt, of: next, at: now + LeaderCall.retryNanoseconds)
         case .fail(let error): try finish(call, .failure(error))
-        case .failWithResponse: try finish(call, .failure(answered ?? .notLeader))
+        case .failWithResponse: try finish(call, .failure(leaderError ?? .notLeader))
         case .answer, .ask: break
         }
     }
@@ -189,12 +190,12 @@ extension Simulation {
         }
 
         if options.bug == .earlyRenewal, call.call.request == .leaseRenew {
-            return try goOn(call.id, call.attempt, .readable, at: machine, driver)
+            return try continueAtLeader(call.id, call.attempt, .readable, at: machine, driver)
         }
 
         let waiter = SimulatedRequests.Waiter.leader(call.id, attempt: call.attempt)
-        switch machine.front?.pending.read(for: waiter, through: OwnerPath(driver: driver), now: driver.now) {
-        case .now: try goOn(call.id, call.attempt, .readable, at: machine, driver)
+        switch machine.eventLoop?.pending.read(for: waiter, through: OwnerPath(driver: driver), now: driver.now) {
+        case .now: try continueAtLeader(call.id, call.attempt, .readable, at: machine, driver)
         case .refused(let error): respond(to: call, .failure(error), from: machine)
         case .waits, nil: break
         }
@@ -206,7 +207,7 @@ extension Simulation {
     }
 
     /// Continues a request at the leader when its read or its proposal has ended.
-    func goOn(
+    func continueAtLeader(
         _ id: UInt64, _ attempt: Int, _ end: RequestEnd, at machine: Machine, _ driver: MemberDriver
     ) throws(Violation) {
         guard let call = forwardedCalls[id], call.attempt == attempt else { return }
@@ -243,26 +244,26 @@ extension Simulation {
         case .refuse(let error): respond(to: call, .failure(error), from: machine)
         case .checkAgain:
             add(
-                .checkAgain(member: machine.index, life: machine.life), of: call,
+                .checkAgain(member: machine.index, incarnation: machine.incarnation), of: call,
                 at: now + 2 * MemberDriver.tickNanoseconds)
         case .propose(let change):
             nextRequestID += 1
-            answers.changeProposed(nextRequestID, for: call.id)
-            machine.front?.pending.wait(
+            responses.changeProposed(nextRequestID, for: call.id)
+            machine.eventLoop?.pending.wait(
                 for: nextRequestID, .leader(call.id, attempt: call.attempt), now: driver.now)
             driver.deliver(.change(MemberChange(requestID: nextRequestID, change)))
             schedule(machine)
         }
     }
 
-    /// Sends the leader's response back. A broken connection loses it, which the step `look` notices.
+    /// Sends the leader's response back. A broken connection loses it, which the step `poll` notices.
     private func respond(to call: ForwardedCall, _ result: Result<Bytes, RequestError>, from machine: Machine) {
-        guard machine.index != call.member else { return add(.answered(result), of: call, at: now) }
+        guard machine.index != call.member else { return add(.responded(result), of: call, at: now) }
         guard !isCut(call, machine.index) else { return }
 
         let breaks = phase == .safety && random.chance(oneIn: options.bug == .repeatChange ? 2 : 20)
         add(
-            breaks ? .broken : .answered(result), of: call,
+            breaks ? .broken : .responded(result), of: call,
             at: network.arrival(from: machine.index, to: call.member, now: now))
     }
 }

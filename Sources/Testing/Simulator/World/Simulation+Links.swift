@@ -17,7 +17,7 @@ extension Simulation {
         guard from != to else { return }
         let time = now + UInt64(random.next(in: 1..<Int(options.linkNanosecondsMax)))
         network.keepClosed(from: from, to: to, until: time)
-        queue.add(.connected(member: from, life: machines[from].life, peer: to), at: time)
+        queue.add(.connected(member: from, incarnation: machines[from].incarnation, peer: to), at: time)
     }
 
     /// Tells the member that opened a connection that it is ready.

@@ -13,8 +13,8 @@ extension Simulation {
     func start(_ machine: Machine) throws(Violation) {
         guard machine.status == .down, !machine.isBroken else { return }
 
-        machine.beginLife()
-        machine.options.replica.firstContext = UInt64(machine.life) << 32
+        machine.beginIncarnation()
+        machine.options.replica.firstContext = UInt64(machine.incarnation) << 32
         machine.options.replica.nonce = random.next() | 1
 
         do {
@@ -41,9 +41,9 @@ extension Simulation {
     private func handleFailedStart(of machine: Machine, _ error: any Error) throws(Violation) {
         if isRefusal(of: machine, error) { return giveUpStore(of: machine) }
 
-        let mayFail = machine.isHarmed || machine.isDiskFull
-        machine.isHarmed = false
-        trace.note(.startFailed, time: now, member: machine.index, UInt64(machine.life))
+        let mayFail = machine.hasInjectedFault || machine.isDiskFull
+        machine.hasInjectedFault = false
+        trace.note(.startFailed, time: now, member: machine.index, UInt64(machine.incarnation))
         guard mayFail else {
             throw Violation("start", "member \(machine.id.rawValue) does not start: \(error)")
         }
@@ -59,7 +59,7 @@ extension Simulation {
         let core = driver.core
         if core.recovery.tornBytes > 0 { counters.tornTails += 1 }
         trace.note(
-            .start, time: now, member: machine.index, UInt64(machine.life), core.store.appliedIndex.rawValue,
+            .start, time: now, member: machine.index, UInt64(machine.incarnation), core.store.appliedIndex.rawValue,
             core.replica.lastIndex.rawValue)
 
         noteRecovery(machine, core)
@@ -95,7 +95,7 @@ extension Simulation {
 
     /// Kills the process. It starts again after `delay`.
     func kill(_ machine: Machine, losesPower: Bool, delay: UInt64) {
-        trace.note(losesPower ? .powerLoss : .crash, time: now, member: machine.index, UInt64(machine.life))
+        trace.note(losesPower ? .powerLoss : .crash, time: now, member: machine.index, UInt64(machine.incarnation))
         counters.crashes += 1
         if losesPower { counters.powerLosses += 1 }
 
@@ -113,19 +113,19 @@ extension Simulation {
         for other in machines where other.isUp && other !== machine {
             guard !network.isCut(from: machine.index, to: other.index), !random.chance(oneIn: 4) else { continue }
             queue.add(
-                .disconnected(member: other.index, life: other.life, peer: machine.index),
+                .disconnected(member: other.index, incarnation: other.incarnation, peer: machine.index),
                 at: now + time(50_000..<20_000_000))
         }
     }
 
     /// Ends a process that stops itself because of a disk error.
     func stop(_ machine: Machine, _ reason: MemberStop) throws(Violation) {
-        trace.note(.stop, time: now, member: machine.index, UInt64(machine.life))
-        guard machine.isHarmed || machine.isDiskFull || machine.isRecordFlipped else {
+        trace.note(.stop, time: now, member: machine.index, UInt64(machine.incarnation))
+        guard machine.hasInjectedFault || machine.isDiskFull || machine.isRecordFlipped else {
             throw Violation("stop", "member \(machine.id.rawValue) stops without a fault: \(reason)")
         }
 
-        machine.isHarmed = false
+        machine.hasInjectedFault = false
         counters.diskStops += 1
 
         // A large store detects its damage only after it has started. Sometimes the operator then notices the error and
@@ -144,22 +144,22 @@ extension Simulation {
         machine.status = .paused
         counters.pauses += 1
         trace.note(.pause, time: now, member: machine.index, nanoseconds / 1_000_000)
-        queue.add(.resume(member: machine.index, life: machine.life), at: now + nanoseconds)
+        queue.add(.resume(member: machine.index, incarnation: machine.incarnation), at: now + nanoseconds)
     }
 
     func resume(_ machine: Machine) throws(Violation) {
         guard machine.status == .paused else { return }
 
-        trace.note(.resume, time: now, member: machine.index, UInt64(machine.life))
+        trace.note(.resume, time: now, member: machine.index, UInt64(machine.incarnation))
         machine.status = .running
-        if machine.deafSince != nil { machine.deafSince = now }
+        if machine.unreachableSince != nil { machine.unreachableSince = now }
 
         let events = machine.heldEvents
         machine.heldEvents = []
         for event in events { hand(machine, event) }
 
-        let requests = machine.front?.held ?? []
-        machine.front?.held = []
+        let requests = machine.eventLoop?.held ?? []
+        machine.eventLoop?.held = []
         for request in requests { try arrive(request, at: machine) }
 
         scheduleTick(machine)
@@ -210,7 +210,8 @@ extension Simulation {
             machine.scheduled[turn.rawValue] = true
             if turn == .log, driver.logBusySince == nil { driver.logBusySince = machine.clock.now(at: now) }
             queue.add(
-                .turn(member: machine.index, life: machine.life, turn), at: now + latency(machine, driver, turn))
+                .turn(member: machine.index, incarnation: machine.incarnation, turn),
+                at: now + latency(machine, driver, turn))
         }
     }
 
@@ -218,7 +219,7 @@ extension Simulation {
         guard let driver = machine.driver, !machine.scheduled[MemberTurn.tick.rawValue] else { return }
         machine.scheduled[MemberTurn.tick.rawValue] = true
         let time = machine.clock.time(showing: driver.nextTick, from: now)
-        queue.add(.turn(member: machine.index, life: machine.life, .tick), at: time)
+        queue.add(.turn(member: machine.index, incarnation: machine.incarnation, .tick), at: time)
     }
 
     /// Draws the time until a scheduled turn runs, in nanoseconds.
@@ -282,7 +283,7 @@ extension Simulation {
         }
 
         // A member that has lost its log is expected to find entries missing.
-        if let fault = output.faults.first(where: { !machine.isForgetful || !$0.isLossOfLog }) {
+        if let fault = output.faults.first(where: { !machine.hasLostLog || !$0.isLossOfLog }) {
             throw Violation(
                 "faults", "a message proves to member \(machine.id.rawValue) that entries were lost: \(fault)")
         }
@@ -314,11 +315,12 @@ extension Simulation {
     ) throws(Violation) {
         let entry = applied.entry
         let id = applied.result.requestID
-        let isSecret = applied.isSecret
-        if isSecret { try consistency.kept(machine.id) }
+        let isResultWithheld = applied.isResultWithheld
+        if isResultWithheld { try consistency.kept(machine.id) }
 
         let isNew = try history.apply(
-            entry, id: id, seenTerm: driver.core.replica.term, checksResponse: !isSecret && machine.wrongSince == nil
+            entry, id: id, seenTerm: driver.core.replica.term,
+            checksResponse: !isResultWithheld && machine.wrongSince == nil
         ) { request in
             Response(applied.result.outcome, to: request)
         }
@@ -338,8 +340,8 @@ extension Simulation {
         }
 
         // A response that may be wrong is not checked. The client gets a timeout.
-        let isKept = isSecret || machine.wrongSince != nil
-        try end(id, isKept ? .failed(.timeout) : .applied(applied.result.outcome), at: machine)
+        let isUnchecked = isResultWithheld || machine.wrongSince != nil
+        try end(id, isUnchecked ? .failed(.timeout) : .applied(applied.result.outcome), at: machine)
     }
 
     /// Updates the checkers of leases and alarms, and the counters, for an entry that is applied for the first time.
@@ -371,7 +373,7 @@ extension Simulation {
         replica.inspect { machine.witness.check($0) }
         if driver.hasBegun { replica.checkInvariants() }
 
-        noteLoneliness(machine, replica)
+        noteIsolation(machine, replica)
         let isNewLeader = try election.check(machine.id, term: replica.term, isLeader: replica.isLeader)
         guard isNewLeader else { return }
 
@@ -385,13 +387,14 @@ extension Simulation {
 
     /// Marks a member that has been unreachable for so long that no message to it can be on its way. It must keep its
     /// term.
-    private func noteLoneliness(_ machine: Machine, _ replica: Replica) {
+    private func noteIsolation(_ machine: Machine, _ replica: Replica) {
         // A restarted member is the sole voter again until it applies the addition of the second one.
         if replica.isSoleVoter { election.setLonely(machine.id, term: nil) }
-        guard let since = machine.deafSince, options.preVote, !replica.isSoleVoter, now > since + 6 * Duration.second
+        guard let since = machine.unreachableSince, options.preVote, !replica.isSoleVoter,
+            now > since + 6 * Duration.second
         else { return }
 
-        machine.deafSince = nil
+        machine.unreachableSince = nil
         election.setLonely(machine.id, term: replica.term)
     }
 
@@ -428,8 +431,8 @@ extension Simulation {
     /// Compares the logs of every two members.
     func checkLogs() throws(Violation) {
         let logs = machines.compactMap(\.log)
-        for (place, a) in logs.enumerated() {
-            for b in logs[(place + 1)...] { try LogMatchingChecker.check(a, b) }
+        for (position, a) in logs.enumerated() {
+            for b in logs[(position + 1)...] { try LogMatchingChecker.check(a, b) }
         }
     }
 }

@@ -12,7 +12,7 @@ struct PendingChange {
     var id: UInt64
     /// The member that was asked.
     var member: Int
-    var askedAt: UInt64
+    var sentAt: UInt64
 }
 
 /// Changes the membership. The operator asks any member, and the leader decides (`MembershipProposal`).
@@ -25,7 +25,7 @@ extension Simulation {
         })
 
     func changeMembers() throws(Violation) {
-        if let pendingChange, now < pendingChange.askedAt + 10 * Duration.second { return }
+        if let pendingChange, now < pendingChange.sentAt + 10 * Duration.second { return }
         guard let leader = machines.first(where: { $0.status == .running && $0.driver?.isLeader == true }),
             let driver = leader.driver
         else { return }
@@ -43,7 +43,7 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
 
         nextRequestID += 1
-        pendingChange = PendingChange(id: nextRequestID, member: machine.index, askedAt: now)
+        pendingChange = PendingChange(id: nextRequestID, member: machine.index, sentAt: now)
         trace.note(.change, time: now, member: machine.index, message.id, 0, 0, Self.word(request))
 
         let proposal = MembershipProposal(request, message, addresses: Self.addresses)
@@ -84,7 +84,7 @@ extension Simulation {
 
     /// Gives the operator the response to a membership change.
     func respondToChange(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
-        if case .failure(let error) = result { try answers.changeFailed(id, error) }
+        if case .failure(let error) = result { try responses.changeFailed(id, error) }
         if case .failure(.membership(.unhealthy)) = result { counters.strictRefusals += 1 }
         if pendingChange?.id == id { pendingChange = nil }
     }
@@ -119,7 +119,7 @@ extension Simulation {
         guard applied.entry.kind.changesConfiguration, case .response = applied.result.outcome,
             let request = applied.entry.payload.withUnsafeBytes({ MemberChange(decoding: $0) })
         else { return }
-        try answers.changeTaken(request.requestID)
+        try responses.changeTaken(request.requestID)
 
         var voters = configuration.voters
         var learners = configuration.learners

@@ -128,9 +128,9 @@ extension Simulation {
 
         if isFirstUp { stopAll() } else { leaveOut([victim]) }
         emptyDisk(of: victim)
-        var founder: ClusterMember = Self.member(victim.index)
-        founder.peerURLs = victim.peerURLs
-        victim.flags.cluster = .new(clusterID: Self.otherClusterID, members: [founder])
+        var soleMember: ClusterMember = Self.member(victim.index)
+        soleMember.peerURLs = victim.peerURLs
+        victim.flags.cluster = .new(clusterID: Self.otherClusterID, members: [soleMember])
         try bringBack(victim)
 
         if isFirstUp {
@@ -219,7 +219,7 @@ extension Simulation {
     /// Checks that an empty member of a pair waits for the operator's command before it takes the data of a partner
     /// that has restarted, because that partner may be stale.
     private func expectWait(of victim: Machine) throws(Violation) {
-        victim.isForgetful = true
+        victim.hasLostLog = true
         for _ in 0..<2 {
             leaveOut([victim])
             try bringBack(victim)
@@ -254,9 +254,9 @@ extension Simulation {
     var newestRevision: Int64 { running.map { $0.1.core.store.currentRevision }.max() ?? 0 }
 
     private func recover(_ machine: Machine) throws(Violation) {
-        machine.isForgetful = true
+        machine.hasLostLog = true
         try bringBack(machine)
-        try wait("a recovery") { !machine.isForgetful }
+        try wait("a recovery") { !machine.hasLostLog }
     }
 
     /// Checks that the members elect a leader which has `revision`, and that all of them keep running and apply new
@@ -269,7 +269,7 @@ extension Simulation {
         }
 
         _ = try write(count: 3)
-        try wait("all members") { members.allSatisfy { $0.isLeftOut || $0.isUp && !$0.isForgetful } }
+        try wait("all members") { members.allSatisfy { $0.isLeftOut || $0.isUp && !$0.hasLostLog } }
         try settle()
         if let stopped = members.first(where: \.isLeftOut) {
             throw Violation("mishap", "member \(stopped.id.rawValue) has stopped; \(status)")

@@ -112,20 +112,20 @@ extension Simulation {
         counters.partitions += 1
         trace.note(.cut, time: now, UInt64(faults.count), UInt64(links.count))
         network.cut(links)
-        noteDeafness()
+        noteUnreachableMembers()
         begin(
             .cut(links),
             for: random.chance(oneIn: 4) ? time(4_000_000_000..<15_000_000_000) : time(50_000_000..<4_000_000_000))
     }
 
     /// Records which members no message can reach from now on.
-    func noteDeafness() {
+    func noteUnreachableMembers() {
         for machine in machines {
-            let isDeaf = machines.count > 1 && network.isDeaf(machine.index)
-            if isDeaf {
-                if machine.deafSince == nil { machine.deafSince = now }
+            let isUnreachable = machines.count > 1 && network.isUnreachable(machine.index)
+            if isUnreachable {
+                if machine.unreachableSince == nil { machine.unreachableSince = now }
             } else {
-                machine.deafSince = nil
+                machine.unreachableSince = nil
                 election.setLonely(machine.id, term: nil)
             }
         }
@@ -139,7 +139,7 @@ extension Simulation {
         switch faults[fault].kind {
         case .cut(let links):
             network.heal(links)
-            noteDeafness()
+            noteUnreachableMembers()
             for link in links { openLink(from: link.from, to: link.to) }
         case .fullDisk(let member):
             machines[member].freeDisk()
@@ -167,13 +167,13 @@ extension Simulation {
         guard machine.isUp || machine.status == .down else { return }
         let count = random.next(in: 1..<40)
         trace.note(.disk, time: now, member: machine.index, UInt64(count))
-        machine.isHarmed = true
+        machine.hasInjectedFault = true
         machine.fileSystem.inject(MemoryFault(after: count, forever: forever))
     }
 
     private func failCommit(_ machine: Machine) {
         guard machine.isUp else { return }
-        machine.isHarmed = true
+        machine.hasInjectedFault = true
         trace.note(.disk, time: now, member: machine.index, 0, 0, 0, "commit")
         machine.backend.failCommit(
             number: random.next(in: 1..<3), outcome: random.chance(oneIn: 2) ? .lost : .stored)
@@ -181,7 +181,7 @@ extension Simulation {
 
     private func fillDisk(_ machine: Machine) {
         guard machine.isUp, !machine.isDiskFull, let usedBytes = machine.usedBytes else { return }
-        machine.isHarmed = true
+        machine.hasInjectedFault = true
         counters.fullDisks += 1
         trace.note(.disk, time: now, member: machine.index, 0, 0, 0, "full")
         machine.fillDisk(usedBytes: usedBytes, freeBytes: random.next(in: 0..<3) * 4096)

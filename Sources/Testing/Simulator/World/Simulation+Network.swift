@@ -11,8 +11,8 @@ import Synchronization
 struct SnapshotTransfer {
     let from: Int
     let to: Int
-    let fromLife: Int
-    let toLife: Int
+    let fromIncarnation: Int
+    let toIncarnation: Int
     let message: Message
     let writer: SnapshotWriter
     let backend: MemoryBackend
@@ -51,7 +51,7 @@ extension Simulation {
         if options.bug == .forgetForwarded, message.type == .propose, random.chance(oneIn: 8) { times = [] }
 
         var envelope = Envelope(
-            from: sender.index, to: receiver.index, life: sender.life, message: network.part(of: message))
+            from: sender.index, to: receiver.index, incarnation: sender.incarnation, message: network.part(of: message))
         for time in times {
             queue.add(.deliver(envelope), at: time)
             if options.bug == .doubleProposal { envelope.message = Self.disguised(envelope.message) }
@@ -68,7 +68,7 @@ extension Simulation {
 
         guard random.chance(oneIn: 4) else { return }
         queue.add(
-            .unreachable(member: envelope.from, life: envelope.life, peer: envelope.to),
+            .unreachable(member: envelope.from, incarnation: envelope.incarnation, peer: envelope.to),
             at: now + time(1_000_000..<100_000_000))
     }
 
@@ -85,15 +85,16 @@ extension Simulation {
     /// Acknowledges a lost message with proposals in the receiver's name, so that the sender does not repeat it.
     private func pretendReceipt(of envelope: Envelope) {
         let lost = envelope.message
-        guard lost.type == .propose, !lost.entries.isEmpty, machines[envelope.from].life == envelope.life else {
+        guard lost.type == .propose, !lost.entries.isEmpty, machines[envelope.from].incarnation == envelope.incarnation
+        else {
             return
         }
 
-        var answer = Message(
+        var receipt = Message(
             type: .propose, to: lost.from, from: lost.to, logTerm: lost.logTerm, context: lost.context)
-        answer.nonce = lost.echo
-        answer.echo = lost.nonce
-        hand(machines[envelope.from], .message(answer))
+        receipt.nonce = lost.echo
+        receipt.echo = lost.nonce
+        hand(machines[envelope.from], .message(receipt))
     }
 
     func deliver(_ envelope: Envelope) {
@@ -160,7 +161,8 @@ extension Simulation {
         let cuts = mayFail && self.options.cutsSnapshots && random.chance(oneIn: 2)
         let flips = mayFail && self.options.flipsSnapshotBits && random.chance(oneIn: 3)
         return SnapshotTransfer(
-            from: sender.index, to: receiver.index, fromLife: sender.life, toLife: receiver.life,
+            from: sender.index, to: receiver.index, fromIncarnation: sender.incarnation,
+            toIncarnation: receiver.incarnation,
             message: message.offering(index: writer.header.appliedIndex, term: writer.header.appliedTerm),
             writer: writer, backend: incoming, restore: restore, cutAfter: cuts ? random.next(in: 1..<6) : 0,
             flipIn: flips ? random.next(in: 1..<6) : 0)
@@ -253,7 +255,7 @@ extension Simulation {
         let header = transfer.writer.header
         trace.note(
             .install, time: now, member: receiver.index, header.appliedIndex.rawValue, header.appliedTerm.rawValue,
-            UInt64(receiver.life))
+            UInt64(receiver.incarnation))
 
         hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: true))
         hand(receiver, .message(transfer.message))
@@ -264,9 +266,9 @@ extension Simulation {
         // The process ends cleanly, or crashes in the middle of the installation.
         if random.chance(oneIn: 2) { try? receiver.driver?.core.logWriter.close() }
         let crashes = phase == .safety && options.crashes && random.chance(oneIn: 4)
-        let isBefore = crashes && random.chance(oneIn: 2)
+        let crashesBeforeReplacement = crashes && random.chance(oneIn: 2)
         receiver.die(losesPower: crashes && options.losesPower)
-        if !isBefore { receiver.replaceStore(by: transfer.backend) }
+        if !crashesBeforeReplacement { receiver.replaceStore(by: transfer.backend) }
 
         if crashes {
             queue.add(.start(member: receiver.index), at: now + time(10_000_000..<1_000_000_000))
@@ -283,7 +285,7 @@ extension Simulation {
         if machines[transfer.to].incomingTransfer == number { machines[transfer.to].incomingTransfer = nil }
 
         let sender = machines[transfer.from]
-        if sender.life == transfer.fromLife {
+        if sender.incarnation == transfer.fromIncarnation {
             hand(sender, .snapshotSent(to: machines[transfer.to].id, succeeded: false))
         }
     }

@@ -27,7 +27,7 @@ extension Simulation {
         }
         network.healAll()
         for index in faults.indices { faults[index].isOver = true }
-        noteDeafness()
+        noteUnreachableMembers()
 
         for machine in machines {
             machine.fileSystem.clearFaults()
@@ -53,8 +53,8 @@ extension Simulation {
         // Clients get some time to use the members that have just restarted.
         let earliestEnd = now + 2 * Duration.second
         while !hasProgressed || unnoticed != nil || now < earliestEnd {
-            let goesOn = try advance()
-            guard goesOn, now < endTime, step < endStep else {
+            let hadEvent = try advance()
+            guard hadEvent, now < endTime, step < endStep else {
                 if let unnoticed, hasProgressed { throw consistency.complaint(unnoticed) }
                 throw Violation(
                     "liveness",
@@ -86,9 +86,9 @@ extension Simulation {
         let endTime = now + Self.convergenceBound
         let endStep = step + Self.phaseStepsMax
         while true {
-            let goesOn = try advance()
+            let hadEvent = try advance()
             if step % 16 == 0, try hasConverged() { break }
-            guard goesOn, now < endTime, step < endStep else {
+            guard hadEvent, now < endTime, step < endStep else {
                 throw Violation(
                     "liveness",
                     "the members are not equal \(Self.convergenceBound / Duration.second) s after the faults ended; "
@@ -106,7 +106,7 @@ extension Simulation {
         guard clients.allSatisfy({ $0.pending == nil }), history.model.leases.isEmpty else { return false }
 
         let members = finalMembers
-        guard members.allSatisfy({ $0.acceptsClients && !$0.isForgetful }) else { return false }
+        guard members.allSatisfy({ $0.acceptsClients && !$0.hasLostLog }) else { return false }
         guard let leader = members.first(where: { $0.driver?.isLeader == true })?.driver?.core.replica else {
             return false
         }

@@ -19,24 +19,24 @@ extension Simulation {
     func beginPublication(_ machine: Machine, _ core: MemberParts) throws(Violation) {
         let name = Self.member(machine.index).name
         // Every second process has a new URL to publish.
-        let urls = ["http://\(name):\(3000 + (machine.life - 1) / 2)"]
+        let urls = ["http://\(name):\(3000 + (machine.incarnation - 1) / 2)"]
         let publication = Publication(
             stateMachine: core.stateMachine, name: name, clientURLs: urls, key: machine.keys?.key ?? [])
         let checker = ReadinessChecker(member: machine.id, clientURLs: urls, floor: linearizability.floorIndex)
-        machine.front?.startup = Startup(publication: publication, checker: checker)
+        machine.eventLoop?.startup = Startup(publication: publication, checker: checker)
 
         let first = options.bug == .serveEarly ? publication.afterRead(succeeded: true) : publication.begin()
         try execute(first, at: machine)
     }
 
     func retryPublication(_ machine: Machine, step: Int) throws(Violation) {
-        guard let startup = machine.front?.startup, startup.step == step else { return }
+        guard let startup = machine.eventLoop?.startup, startup.step == step else { return }
         try execute(machine.status == .running ? startup.publication.begin() : .retry, at: machine)
     }
 
     /// Takes the next step after a read or a proposal has ended.
     func continuePublication(_ machine: Machine, step: Int, _ end: RequestEnd) throws(Violation) {
-        guard let startup = machine.front?.startup, startup.step == step else { return }
+        guard let startup = machine.eventLoop?.startup, startup.step == step else { return }
 
         let succeeded =
             switch end {
@@ -49,41 +49,42 @@ extension Simulation {
     }
 
     private func execute(_ next: Publication.Step, at machine: Machine) throws(Violation) {
-        guard let driver = machine.driver, let startup = machine.front?.startup else { return }
+        guard let driver = machine.driver, let startup = machine.eventLoop?.startup else { return }
         driver.now = machine.clock.now(at: now)
         let step = startup.step + 1
         let path = OwnerPath(driver: driver)
-        machine.front?.startup?.step = step
+        machine.eventLoop?.startup?.step = step
 
         // `expireRequests` does nothing once the faults have ended, so reads and proposals get a time limit here.
-        var patience = SimulatedRequests.timeoutNanoseconds + Duration.second
+        var retryDelay = SimulatedRequests.timeoutNanoseconds + Duration.second
         switch next {
         case .read:
-            machine.front?.startup?.isProposing = false
-            switch machine.front?.pending.read(for: .publication(step: step), through: path, now: driver.now) {
+            machine.eventLoop?.startup?.isProposing = false
+            switch machine.eventLoop?.pending.read(for: .publication(step: step), through: path, now: driver.now) {
             case .now: return try continuePublication(machine, step: step, .readable)
             case .refused(let error): return try continuePublication(machine, step: step, .failed(error))
             case .waits, nil: break
             }
         case .propose(let fieldNumber, let body):
-            machine.front?.startup?.isProposing = true
+            machine.eventLoop?.startup?.isProposing = true
             nextRequestID += 1
             let payload = InternalRaftRequest.encode(id: nextRequestID, fieldNumber: fieldNumber, body: body)
             history.propose(nextRequestID, .other, payload: payload)
             let proposal = Proposal(id: nextRequestID, payload: payload)
-            let error = machine.front?.pending.propose(
+            let error = machine.eventLoop?.pending.propose(
                 proposal, for: .publication(step: step), through: path, now: driver.now)
             if let error { return try continuePublication(machine, step: step, .failed(error)) }
             watchBacklog(machine)
-        case .retry: patience = Publication.retryNanoseconds
+        case .retry: retryDelay = Publication.retryNanoseconds
         case .serve:
-            machine.front?.startup = nil
+            machine.eventLoop?.startup = nil
             machine.servedIndex = machine.servedIndex ?? driver.core.store.appliedIndex
             let members = driver.core.stateMachine.published.withLock { $0.members }
             return try startup.checker.check(applied: driver.core.store.appliedIndex, members: members)
         }
 
-        queue.add(.publication(member: machine.index, life: machine.life, step: step), at: now + patience)
+        queue.add(
+            .publication(member: machine.index, incarnation: machine.incarnation, step: step), at: now + retryDelay)
         schedule(machine)
     }
 }

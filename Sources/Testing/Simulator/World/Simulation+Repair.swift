@@ -41,7 +41,7 @@ extension Simulation {
 
     func removeLog(of machine: Machine) {
         // A member that has never served may have no store yet. Removing its log would amount to wiping its disk.
-        guard machine.servedIndex != nil, !machine.isForgetful else { return }
+        guard machine.servedIndex != nil, !machine.hasLostLog else { return }
         trace.note(.damage, time: now, member: machine.index, 0, 0, 0, "no log")
         deleteSegments(of: machine)
     }
@@ -59,14 +59,14 @@ extension Simulation {
 
         return configurations.allSatisfy { state in
             let intact = state.voters.compactMap { machine($0) }.filter { machine in
-                let isUndamaged = !machine.isForgetful && !machine.needsRepair && !machine.isRecordFlipped
+                let isUndamaged = !machine.hasLostLog && !machine.needsRepair && !machine.isRecordFlipped
                 return isUndamaged && (machine.status != .removed || !hasDamagedMember)
             }
             return intact.count > state.voters.count / 2
         }
     }
 
-    private var hasDamagedMember: Bool { machines.contains { $0.isForgetful || $0.needsRepair } }
+    private var hasDamagedMember: Bool { machines.contains { $0.hasLostLog || $0.needsRepair } }
 
     // MARK: The log
 
@@ -78,7 +78,7 @@ extension Simulation {
 
     /// Tells the checkers that the member has lost its log.
     func forget(_ machine: Machine) {
-        machine.isForgetful = true
+        machine.hasLostLog = true
         durability.forgot(machine.id)
         recovery.forgot(machine.id)
     }
@@ -94,7 +94,7 @@ extension Simulation {
             if options.bug == .forgetRecovery { try? machine.lostLog.endRecovery() }
         }
 
-        if machine.isForgetful { durability.installed(machine.id, through: core.store.appliedIndex) }
+        if machine.hasLostLog { durability.installed(machine.id, through: core.store.appliedIndex) }
     }
 
     /// Restarts a member that has learned that its log lacks entries.
@@ -104,12 +104,12 @@ extension Simulation {
     }
 
     func endRecoveryIfComplete(_ machine: Machine, _ driver: MemberDriver) {
-        guard machine.isForgetful, driver.hasBegun else { return }
+        guard machine.hasLostLog, driver.hasBegun else { return }
 
         let hasRecovered = !driver.raft.isRecovering && !driver.raft.isEmpty && !driver.raft.isAcceptingLoss
         guard hasRecovered, (try? machine.lostLog.endRecovery()) != nil else { return }
 
-        machine.isForgetful = false
+        machine.hasLostLog = false
         counters.recoveries += 1
     }
 
@@ -160,7 +160,7 @@ extension Simulation {
         if refusal == .tooOld { return false }
         if let refusal { throw Violation("snapshot", "a sound image is refused for a repair: \(refusal)") }
 
-        trace.note(.install, time: now, member: machine.index, 0, 0, UInt64(machine.life), "repair")
+        trace.note(.install, time: now, member: machine.index, 0, 0, UInt64(machine.incarnation), "repair")
         counters.repairs += 1
         machine.replaceStore(by: image)
         return true

@@ -100,7 +100,7 @@ extension Simulation {
         let victim: Machine = voters[0]
         leaveOut([victim])
         deleteSegments(of: victim)
-        victim.isForgetful = true
+        victim.hasLostLog = true
 
         // The slow disk makes the recovery last until the member's connections are old enough to pass the health check.
         victim.slowSyncNanoseconds = 10 * Duration.second

@@ -14,7 +14,7 @@ extension Simulation {
     func arrive(_ id: UInt64, at machine: Machine) throws(Violation) {
         guard let asked = waiting[id] else { return }
         guard machine.status == .running, let driver = machine.driver else {
-            machine.front?.held.append(id)
+            machine.eventLoop?.held.append(id)
             return
         }
 
@@ -28,14 +28,16 @@ extension Simulation {
             if try !admits(id, payload, machine, driver) { break }
 
             history.propose(id, request, payload: payload, by: caller)
-            let error = machine.front?.pending.propose(
+            let error = machine.eventLoop?.pending.propose(
                 Proposal(id: id, payload: payload), for: .client(id), through: OwnerPath(driver: driver),
                 now: driver.now)
             if let error { return try fail(id, error) }
             watchBacklog(machine)
         case .read where options.bug == .readWithoutIndex: try respondToRead(id, at: machine, driver)
         case .read:
-            switch machine.front?.pending.read(for: .client(id), through: OwnerPath(driver: driver), now: driver.now) {
+            switch machine.eventLoop?.pending.read(
+                for: .client(id), through: OwnerPath(driver: driver), now: driver.now)
+            {
             case .now: try respondToRead(id, at: machine, driver)
             case .refused(let error): try fail(id, error)
             case .waits, nil: break
@@ -86,7 +88,7 @@ extension Simulation {
         -> Bool
     {
         let growth = MemberDriver.growth(payload)
-        let verdict = machine.front?.admission.judge(
+        let verdict = machine.eventLoop?.admission.judge(
             id, growth: growth, liveBytes: driver.liveBytes, quota: driver.options.quota,
             isFull: driver.published.hasNoSpaceAlarm || driver.isDiskFull)
 
@@ -109,7 +111,7 @@ extension Simulation {
             id: nextRequestID, fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: alarm.body)
         history.propose(proposal.id, Request(internal: proposal.payload), payload: proposal.payload)
 
-        let error = machine.front?.pending.propose(
+        let error = machine.eventLoop?.pending.propose(
             proposal, for: .admission, through: OwnerPath(driver: driver), now: driver.now)
         if let error { try end(.admission, .failed(error), at: machine) }
         watchBacklog(machine)
@@ -119,15 +121,15 @@ extension Simulation {
 
     /// Schedules a check whether there is room for the waiting proposals.
     func watchBacklog(_ machine: Machine) {
-        guard machine.front?.pending.hasBacklog == true, machine.front?.watchesBacklog == false else { return }
-        machine.front?.watchesBacklog = true
-        queue.add(.backlog(member: machine.index, life: machine.life), at: now + 2 * Duration.millisecond)
+        guard machine.eventLoop?.pending.hasBacklog == true, machine.eventLoop?.watchesBacklog == false else { return }
+        machine.eventLoop?.watchesBacklog = true
+        queue.add(.backlog(member: machine.index, incarnation: machine.incarnation), at: now + 2 * Duration.millisecond)
     }
 
     func proposeWaiting(_ machine: Machine) throws(Violation) {
-        machine.front?.watchesBacklog = false
+        machine.eventLoop?.watchesBacklog = false
         if machine.status == .running, let driver = machine.driver {
-            for (waiter, error) in machine.front?.pending.proposeWaiting(through: OwnerPath(driver: driver)) ?? [] {
+            for (waiter, error) in machine.eventLoop?.pending.proposeWaiting(through: OwnerPath(driver: driver)) ?? [] {
                 try end(waiter, .failed(error), at: machine)
             }
             schedule(machine)
@@ -141,7 +143,7 @@ extension Simulation {
     func expireRequests(_ machine: Machine) throws(Violation) {
         guard let driver = machine.driver, !isHealthy || driver.raft.leader == .none
         else { return }
-        while let (waiter, error) = machine.front?.pending.nextExpired(now: driver.now) {
+        while let (waiter, error) = machine.eventLoop?.pending.nextExpired(now: driver.now) {
             try end(waiter, .failed(options.bug == .timeoutAsRefusal ? .tooManyRequests : error), at: machine)
         }
     }
@@ -158,7 +160,7 @@ extension Simulation {
 
     /// Ends a request at the member's event loop. Does nothing if the request has already timed out.
     func end(_ id: UInt64, _ end: RequestEnd, at machine: Machine) throws(Violation) {
-        if let waiter = machine.front?.pending.end(id) { try self.end(waiter, end, at: machine) }
+        if let waiter = machine.eventLoop?.pending.end(id) { try self.end(waiter, end, at: machine) }
     }
 
     private func end(_ waiter: SimulatedRequests.Waiter, _ end: RequestEnd, at machine: Machine) throws(Violation) {
@@ -167,9 +169,9 @@ extension Simulation {
         case (.client(let id), .failed(let error)): try fail(id, error)
         case (.client(let id), .readable): try respondToRead(id, at: machine, driver)
         case (.client(let id), .applied(let outcome)): try respond(id, outcome, at: machine)
-        case (.admission, _): for id in machine.front?.admission.takeWaiting() ?? [] { try fail(id, .noSpace) }
+        case (.admission, _): for id in machine.eventLoop?.admission.takeWaiting() ?? [] { try fail(id, .noSpace) }
         case (.publication(let step), let end): try continuePublication(machine, step: step, end)
-        case (.leader(let id, let attempt), let end): try goOn(id, attempt, end, at: machine, driver)
+        case (.leader(let id, let attempt), let end): try continueAtLeader(id, attempt, end, at: machine, driver)
         }
     }
 }

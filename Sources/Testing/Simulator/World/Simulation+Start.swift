@@ -99,7 +99,9 @@ extension Simulation {
 
     /// Handles a message to a member of another cluster, as `IdentityMonitor` does in production.
     func noteCall(of receiver: Machine, from sender: Machine) {
-        guard options.bug != .keepBootstrap, let own = receiver.standing, var other = sender.standing else { return }
+        guard options.bug != .keepBootstrap, let own = receiver.introduction, var other = sender.introduction else {
+            return
+        }
         if options.bug == .believeStranger { other.cluster.hasLeader = true }
 
         let contact = Meeting.Contact.dialled(other.cluster.own?.peerURLs.first ?? "", key: [], expected: receiver.id)
@@ -126,14 +128,14 @@ extension Machine {
     }
 
     /// The introduction that this process sends to a peer; nil without a process.
-    fileprivate var standing: MemberIntroduction? {
+    fileprivate var introduction: MemberIntroduction? {
         guard let driver, let cluster = membership(of: id) else { return nil }
-        var standing = MemberIntroduction(cluster)
-        standing.process = UInt64(index)
-        standing.history = cluster.clusterID ^ cluster.bootstrap
-        standing.isAlone = driver.raft.servesReadsLocally
-        standing.origin = driver.core.recovery.origin
-        return standing
+        var introduction = MemberIntroduction(cluster)
+        introduction.process = UInt64(index)
+        introduction.history = cluster.clusterID ^ cluster.bootstrap
+        introduction.isAlone = driver.raft.servesReadsLocally
+        introduction.origin = driver.core.recovery.origin
+        return introduction
     }
 
     /// Keeps the members in the repair note up to date, as `RepairMonitor` does in production.

@@ -15,7 +15,7 @@ struct MachineKeys {
 
     /// The files of an initial member. They are complete, because a run begins with a cluster that all initial members
     /// have joined.
-    static func founder(_ index: Int) -> MachineKeys {
+    static func initialMember(_ index: Int) -> MachineKeys {
         MachineKeys(key: [UInt8(index + 1)], hasCertificate: true, hasAuthorityKey: true)
     }
 }

@@ -35,8 +35,8 @@ extension Simulation {
     }
 
     /// Counts the response to a client's write.
-    func countAccess(_ request: Request, by user: Bytes, _ answer: Response) {
-        switch (request, answer.authError) {
+    func countAccess(_ request: Request, by user: Bytes, _ response: Response) {
+        switch (request, response.authError) {
         case (_, .permissionDenied): counters.writesDenied += 1
         case (_, .oldRevision): counters.writesOvertaken += 1
         case (.access, nil): counters.accessChanges += 1

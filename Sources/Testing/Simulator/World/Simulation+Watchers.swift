@@ -9,7 +9,7 @@ struct Watcher {
     var random: PRNG
     var checker: WatchChecker?
     var member = 0
-    var life = 0
+    var incarnation = 0
     var stream: WatchStream?
     var sink: SimulatedSink?
     /// Number of events that earlier watches received.
@@ -47,7 +47,7 @@ extension Simulation {
         }
         guard !running.isEmpty else { return }
         let machine = running[watchers[index].random.next(in: 0..<running.count)]
-        guard let front = machine.simulatedWatches else { return }
+        guard let watches = machine.simulatedWatches else { return }
 
         if watchers[index].checker == nil {
             let number = watchers[index].random.next(in: 0..<options.keyCount)
@@ -66,11 +66,11 @@ extension Simulation {
         counters.watchResumes += 1
         trace.note(.resumeWatch, time: now, member: machine.index, UInt64(index), UInt64(checker.next))
 
-        watchers[index].stream = front.open(
+        watchers[index].stream = watches.open(
             checker.range, from: checker.next, wantsPrevious: checker.wantsPrevious, sink: sink)
         watchers[index].sink = sink
         watchers[index].member = machine.index
-        watchers[index].life = machine.life
+        watchers[index].incarnation = machine.incarnation
         schedule(machine)
     }
 

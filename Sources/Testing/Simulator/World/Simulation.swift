@@ -51,7 +51,7 @@ package final class Simulation {
     var election = ElectionChecker()
     var leases: LeaseChecker
     var consistency = ConsistencyChecker()
-    var answers = ResponseChecker()
+    var responses = ResponseChecker()
     /// The time when the faults ended and the majority phase began.
     var healedAt: UInt64?
     /// True once a write that was sent after `healedAt` has been acknowledged.
@@ -83,7 +83,9 @@ package final class Simulation {
         if options.hasStoreOnly { members[members.count - 1].role = .storeOnlyHost }
         // As in production, the initial members do not know each other's client URLs.
         if members.count > 1 { for index in members.indices { members[index].clientURLs = [] } }
-        if options.hasTokens { for index in members.indices { members[index].key = MachineKeys.founder(index).key } }
+        if options.hasTokens {
+            for index in members.indices { members[index].key = MachineKeys.initialMember(index).key }
+        }
 
         let voters = ConfigurationState(voters: members.map(\.id))
         configurations = [voters]
@@ -108,7 +110,9 @@ package final class Simulation {
 
             machines[index].readsLater = options.stallsReads
             if index < options.memberCount { machines[index].status = .down }
-            if options.hasTokens { machines[index].keys = index < members.count ? .founder(index) : MachineKeys() }
+            if options.hasTokens {
+                machines[index].keys = index < members.count ? .initialMember(index) : MachineKeys()
+            }
         }
     }
 
@@ -217,30 +221,31 @@ package final class Simulation {
         if phase == .restoration, !event.isOfMembers { return true }
 
         switch event {
-        case .turn(let member, let life, let turn):
+        case .turn(let member, let incarnation, let turn):
             let machine = machines[member]
-            if machine.life == life { try take(machine, turn) }
+            if machine.incarnation == incarnation { try take(machine, turn) }
         case .deliver(let envelope): deliver(envelope)
-        case .unreachable(let member, let life, let peer):
+        case .unreachable(let member, let incarnation, let peer):
             let machine = machines[member]
-            if machine.life == life { hand(machine, .unreachable(machines[peer].id)) }
-        case .disconnected(let member, let life, let peer):
+            if machine.incarnation == incarnation { hand(machine, .unreachable(machines[peer].id)) }
+        case .disconnected(let member, let incarnation, let peer):
             let machine = machines[member]
-            if machine.life == life { hand(machine, .disconnected(machines[peer].id)) }
-        case .connected(let member, let life, let peer):
+            if machine.incarnation == incarnation { hand(machine, .disconnected(machines[peer].id)) }
+        case .connected(let member, let incarnation, let peer):
             let machine = machines[member]
-            if machine.life == life { connected(machine, to: machines[peer]) }
+            if machine.incarnation == incarnation { connected(machine, to: machines[peer]) }
         case .snapshotChunk(let transfer): try continueTransfer(transfer)
         case .client(let client, let request): try wakeClient(client, request)
-        case .backlog(let member, let life): if machines[member].life == life { try proposeWaiting(machines[member]) }
+        case .backlog(let member, let incarnation):
+            if machines[member].incarnation == incarnation { try proposeWaiting(machines[member]) }
         case .forwardedCall(let id, let attempt, let step): try take(step, of: id, attempt: attempt)
-        case .publication(let member, let life, let step):
-            if machines[member].life == life { try retryPublication(machines[member], step: step) }
+        case .publication(let member, let incarnation, let step):
+            if machines[member].incarnation == incarnation { try retryPublication(machines[member], step: step) }
         case .watcher(let watcher): try wakeWatcher(watcher)
         case .nemesis: try disturb()
         case .start(let member): if !machines[member].isLeftOut { try start(machines[member]) }
-        case .resume(let member, let life):
-            if machines[member].life == life { try resume(machines[member]) }
+        case .resume(let member, let incarnation):
+            if machines[member].incarnation == incarnation { try resume(machines[member]) }
         case .heal(let fault): heal(fault)
         case .damage: try damage()
         case .operate: try operate()

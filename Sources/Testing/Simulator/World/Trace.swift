@@ -22,8 +22,8 @@ struct TraceEvent {
     var line: String {
         let milliseconds = time / 1_000_000
         let fraction = String(1000 + time / 1000 % 1000).dropFirst()
-        let place = member < 0 ? "      " : "m\(member)    "
-        var line = "\(milliseconds).\(fraction)ms".leftPadded(14) + "  " + place + "\(kind)"
+        let memberColumn = member < 0 ? "      " : "m\(member)    "
+        var line = "\(milliseconds).\(fraction)ms".leftPadded(14) + "  " + memberColumn + "\(kind)"
         if text.utf8CodeUnitCount > 0 { line += " \(text)" }
 
         let names = TraceEvent.names[kind] ?? ("", "", "")
