@@ -3,7 +3,7 @@ import Synchronization
 
 /// Writes to stdout and stderr without buffering.
 package enum Output {
-    private static let endsWithReader = Atomic(true)
+    private static let exitsOnWriteFailure = Atomic(true)
     private static let failure = Atomic<Int32>(1)
 
     /// The exit code of a failure that has no code of its own, such as output that cannot be written.
@@ -14,7 +14,7 @@ package enum Output {
 
     /// Ignores failed writes from now on, as after the reader has closed the pipe. A command calls this if it must not
     /// exit halfway.
-    package static func outliveReader() { endsWithReader.store(false, ordering: .relaxed) }
+    package static func outliveReader() { exitsOnWriteFailure.store(false, ordering: .relaxed) }
 
     /// Writes raw bytes to stdout, for etcdctl's formats. Exits if the reader has closed the pipe.
     package static func write(_ bytes: [UInt8]) { write(bytes, to: 1) }
@@ -35,7 +35,7 @@ package enum Output {
             if written > 0 {
                 rest = rest.dropFirst(written)
             } else if errno != EINTR {
-                guard endsWithReader.load(ordering: .relaxed) else { return }
+                guard exitsOnWriteFailure.load(ordering: .relaxed) else { return }
                 exit(failureCode)
             }
         }

@@ -1,4 +1,5 @@
 // martlet is the server's binary. It only collects the arguments and the environment, and passes them to `ServerMain`.
+
 import Glibc
 import MartletIOInterfaces
 import MartletServer

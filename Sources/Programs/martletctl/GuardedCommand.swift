@@ -82,7 +82,7 @@ enum GuardedCommand {
     private static func runningFamily(of processes: Set<pid_t>) -> Set<pid_t> {
         let files = SystemFileSystem()
         var children: [pid_t: [pid_t]] = [:]
-        var open: [pid_t] = []
+        var unvisited: [pid_t] = []
 
         for process in ((try? files.list("/proc")) ?? []).compactMap({ pid_t($0) }) {
             guard let stat = try? files.open("/proc/\(process)/stat", .readOnly).read(count: 512, at: 0).array,
@@ -93,12 +93,12 @@ enum GuardedCommand {
             let fields = String(decoding: stat[nameEnd...].dropFirst(), as: UTF8.self).split(separator: " ")
             guard fields.count > 1, fields[0] != "Z", let parent = pid_t(fields[1]) else { continue }
             children[parent, default: []].append(process)
-            if processes.contains(process) { open.append(process) }
+            if processes.contains(process) { unvisited.append(process) }
         }
 
         var family: Set<pid_t> = []
-        while let process = open.popLast() {
-            if family.insert(process).inserted { open += children[process] ?? [] }
+        while let process = unvisited.popLast() {
+            if family.insert(process).inserted { unvisited += children[process] ?? [] }
         }
         return family
     }

@@ -22,8 +22,8 @@ extension GlobalOptions {
         try await withClient(endpoints: endpoints) { client in
             do { return try await body(client) } catch let error as ClientError {
                 // A wrong password gives the exit code of a failed connection, as in etcdctl.
-                let isOfUser = error.message.hasPrefix("etcdserver: authentication failed")
-                throw CommandError(isOfUser ? .badConnection : .failure, error.description)
+                let isAuthenticationFailure = error.message.hasPrefix("etcdserver: authentication failed")
+                throw CommandError(isAuthenticationFailure ? .badConnection : .failure, error.description)
             }
         }
     }
@@ -100,8 +100,8 @@ extension GlobalOptions {
 
     /// TLS settings if a TLS file is given, plain text is forbidden, or an endpoint has the scheme https; else nil.
     func tlsConfiguration(_ endpoints: [Endpoint]) throws(CommandError) -> TLSConfiguration? {
-        let isAsked = !cert.isEmpty || !key.isEmpty || !cacert.isEmpty || !insecureTransport
-        guard isAsked || endpoints.contains(where: { $0.security == .tls }) else { return nil }
+        let isRequestedByFlags = !cert.isEmpty || !key.isEmpty || !cacert.isEmpty || !insecureTransport
+        guard isRequestedByFlags || endpoints.contains(where: { $0.security == .tls }) else { return nil }
 
         guard cert.isEmpty == key.isEmpty else {
             throw .badArguments("KeyFile and CertFile must both be present[key: \(key), cert: \(cert)]")
@@ -149,17 +149,17 @@ extension GlobalOptions {
 
 /// Reads a line from standard input, after `prompt` and without echo on a terminal. Returns nil at the end of input.
 func readPassword(prompt: String = "Password: ") -> [UInt8]? {
-    var before = termios()
-    let isTerminal = tcgetattr(0, &before) == 0
+    var originalSettings = termios()
+    let isTerminal = tcgetattr(0, &originalSettings) == 0
     if isTerminal {
         Output.progress(prompt)
-        var silent = before
-        silent.c_lflag &= ~tcflag_t(ECHO)
-        tcsetattr(0, TCSAFLUSH, &silent)
+        var withoutEcho = originalSettings
+        withoutEcho.c_lflag &= ~tcflag_t(ECHO)
+        tcsetattr(0, TCSAFLUSH, &withoutEcho)
     }
     defer {
         if isTerminal {
-            tcsetattr(0, TCSAFLUSH, &before)
+            tcsetattr(0, TCSAFLUSH, &originalSettings)
             Output.error("")
         }
     }

@@ -64,8 +64,9 @@ package enum GoText {
         let sign = text.hasPrefix("-") || text.hasPrefix("+") ? text.prefix(1) : ""
         var digits = text.dropFirst(sign.count).lowercased()
         var radix = allowsOctal && digits.hasPrefix("0") ? 8 : 10
-        if let named = ["0x": 16, "0o": 8, "0b": 2][String(digits.prefix(2))], digits.count > 2 {
-            (radix, digits) = (named, "0" + digits.dropFirst(2))
+        if let prefixRadix = ["0x": 16, "0o": 8, "0b": 2][String(digits.prefix(2))], digits.count > 2 {
+            radix = prefixRadix
+            digits = "0" + digits.dropFirst(2)
         }
 
         let groups = digits.split(separator: "_", omittingEmptySubsequences: false)

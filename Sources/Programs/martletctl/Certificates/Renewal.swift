@@ -67,7 +67,9 @@ struct Renewal: Report {
         var options = global
         options.endpoints = endpoints.joined(separator: ",")
         options.discoverySRV = ""
-        (options.cacert, options.cert, options.key) = (cacert, cert, key)
+        options.cacert = cacert
+        options.cert = cert
+        options.key = key
         options.insecureSkipTLSVerify = skipsVerification
 
         if let kept = try await files.issue(for: .seconds(Int64(ttlSeconds)), options) {
@@ -105,8 +107,8 @@ struct Renewal: Report {
 
     /// Returns an absolute path. Symlinks are not resolved, because a symlink may later point to a newer file.
     private static func absolute(_ path: String) -> String {
-        guard !path.isEmpty, !path.hasPrefix("/"), let here = getcwd(nil, 0) else { return path }
-        defer { free(here) }
-        return String(cString: here) + (path == "." ? "" : "/" + path)
+        guard !path.isEmpty, !path.hasPrefix("/"), let workingDirectory = getcwd(nil, 0) else { return path }
+        defer { free(workingDirectory) }
+        return String(cString: workingDirectory) + (path == "." ? "" : "/" + path)
     }
 }

@@ -10,7 +10,7 @@ import SwiftProtobuf
 /// The clients of a check. Each has a connection of its own and one write in flight.
 struct CheckLoad: Sendable {
     /// The minimum time limit of a call. Deleting millions of keys takes longer than other commands.
-    private static let patience = TimeAmount.seconds(30)
+    private static let requestTimeoutMin = TimeAmount.seconds(30)
 
     let configuration: EtcdClient.Configuration
     private let clients: [EtcdClient]
@@ -28,8 +28,11 @@ struct CheckLoad: Sendable {
         return try await global.session { client in
             let load = try CheckLoad(like: client, count: options.size().clients, prefix: prefix, global.eventLoops)
 
-            let first = try await client.range(
-                .with { ($0.key, $0.rangeEnd, $0.limit) = (load.keys.key, load.keys.end, 1) })
+            var request = Etcdserverpb_RangeRequest()
+            request.key = load.keys.key
+            request.rangeEnd = load.keys.end
+            request.limit = 1
+            let first = try await client.range(request)
             guard first.kvs.isEmpty else {
                 throw CommandError.invalidInput(
                     "prefix \(GoText.quoted(prefix)) has keys. Delete with 'martletctl del --prefix \(prefix)' first")
@@ -51,7 +54,7 @@ struct CheckLoad: Sendable {
 
     private init(like client: EtcdClient, count: Int, prefix: String, _ group: any EventLoopGroup) throws {
         var configuration = client.configuration
-        configuration.requestTimeout = max(configuration.requestTimeout, Self.patience)
+        configuration.requestTimeout = max(configuration.requestTimeout, Self.requestTimeoutMin)
         self.configuration = configuration
         self.group = group
         keys = try keyRange([prefix], command: "check", prefix: true, fromKey: false)
@@ -114,7 +117,10 @@ struct CheckLoad: Sendable {
 
         if options.autoCompact {
             Self.print(["Compacting with revision \(revision)"])
-            _ = try await clients[0].compact(.with { ($0.revision, $0.physical) = (revision, true) })
+            var compaction = Etcdserverpb_CompactionRequest()
+            compaction.revision = revision
+            compaction.physical = true
+            _ = try await clients[0].compact(compaction)
             Self.print(["Compacted with revision \(revision)"])
         }
 

@@ -39,9 +39,11 @@ struct CheckResults: Sendable {
             (deviation <= 0.1, "Stddev is", "Stddev too high:", Self.text(deviation)),
         ]
 
-        let lines = findings.map { isGood, good, bad, figure in isGood ? "PASS: \(good) \(figure)" : "\(bad) \(figure)"
+        let lines = findings.map { isGood, good, bad, figure in
+            isGood ? "PASS: \(good) \(figure)" : "\(bad) \(figure)"
         }
-        return errorLines + lines + [errors.isEmpty && findings.allSatisfy(\.0) ? "PASS" : "FAIL"]
+        let hasPassed = errors.isEmpty && findings.allSatisfy(\.0)
+        return errorLines + lines + [hasPassed ? "PASS" : "FAIL"]
     }
 
     private static func text(_ seconds: Double) -> String { fixedPoint(seconds, 6) + "s" }

@@ -31,7 +31,8 @@ struct AuthEnableCommand: AsyncParsableCommand {
                 _ = try await client.roleAdd(role)
 
                 var grant = Etcdserverpb_AuthUserGrantRoleRequest()
-                (grant.user, grant.role) = ("root", "root")
+                grant.user = "root"
+                grant.role = "root"
                 _ = try await client.userGrantRole(grant)
                 _ = try await client.authEnable()
             }

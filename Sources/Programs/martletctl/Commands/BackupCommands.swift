@@ -137,18 +137,18 @@ struct WalkOptions: ParsableArguments {
         try LocationOptions.checkClock(for: since, against: archive)
         for warning in archive.warnings(since: seconds) { Output.error("Warning: \(warning)") }
 
-        var count = 0
+        var problemCount = 0
         for chain in archive.chains {
             try failingCommand {
                 try body(archive, chain, seconds) { problem in
                     Output.error(problem)
-                    count += 1
+                    problemCount += 1
                 }
             }
         }
 
-        guard count == 0 else {
-            throw CommandError.failure("the backups have \(count) problem\(count == 1 ? "" : "s")")
+        guard problemCount == 0 else {
+            throw CommandError.failure("the backups have \(problemCount) problem\(problemCount == 1 ? "" : "s")")
         }
         return archive
     }
@@ -163,17 +163,17 @@ struct BackupVerifyCommand: ParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
-        var count = 0
+        var verifiedCount = 0
         _ = try walk.forEachChain { archive, chain, since, onProblem in
             try archive.verify(
                 chain, since: since,
                 onVerified: { start, end, hash in
                     let span = start == end ? "\(end)" : "\(start) to \(end)"
                     Output.write(Array("\(chain.title): \(span) is sound, hash \(hash)\n".utf8))
-                    count += 1
+                    verifiedCount += 1
                 }, onProblem: onProblem)
         }
-        guard count > 0 else { throw CommandError.failure("no backup is as new as --since") }
+        guard verifiedCount > 0 else { throw CommandError.failure("no backup is as new as --since") }
     }
 }
 

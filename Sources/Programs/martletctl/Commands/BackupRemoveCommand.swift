@@ -43,15 +43,18 @@ struct BackupRemoveCommand: ParsableCommand {
         guard let history = BackupHistory.group(BackupChain.group(files.map(\.name))).first else {
             throw CommandError.failure("\(address) has no history \(text)")
         }
-        if !all.contains(where: { $0.name.history != id && $0.name.end.seconds >= history.end.seconds }) {
+        let isLatest = !all.contains { $0.name.history != id && $0.name.end.seconds >= history.end.seconds }
+        if isLatest {
             Output.error("Warning: \(history.title) has the latest backups at this location, so it may be in use")
         }
 
         let snapshotCount = files.count { $0.name.kind == .snapshot }
         let size = HistorySummary.text(bytes: files.reduce(0) { $0 + ($1.sizeBytes ?? 0) })
-        let what = "\(history); snapshots: \(snapshotCount), incremental files: \(files.count - snapshotCount), \(size)"
+        let summary =
+            "\(history); snapshots: \(snapshotCount), incremental files: \(files.count - snapshotCount), \(size)"
         guard yes else {
-            return Output.write(text: "Would remove \(what)\nNothing was removed. Add --yes to remove these files.\n")
+            return Output.write(
+                text: "Would remove \(summary)\nNothing was removed. Add --yes to remove these files.\n")
         }
 
         for (count, file) in files.enumerated() {
@@ -59,6 +62,6 @@ struct BackupRemoveCommand: ParsableCommand {
                 throw CommandError.failure("\(error). \(count) of \(files.count) files were removed")
             }
         }
-        Output.write(text: "Removed \(what)\n")
+        Output.write(text: "Removed \(summary)\n")
     }
 }

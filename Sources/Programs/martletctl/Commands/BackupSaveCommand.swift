@@ -83,14 +83,14 @@ struct BackupSaveCommand: AsyncParsableCommand {
 
     /// Waits for other runs on this directory, because all of them write the same unchecked file.
     private func lockDirectory() async throws -> AdvisoryLock {
-        var hasTold = false
+        var hasReportedWait = false
         while true {
             do { return try AdvisoryLock(directory) } catch {
                 guard error.errno == EWOULDBLOCK else { throw CommandError.failure("\(error)") }
             }
 
-            if !hasTold { Output.error("Waiting for another process that has locked \(directory)") }
-            hasTold = true
+            if !hasReportedWait { Output.error("Waiting for another process that has locked \(directory)") }
+            hasReportedWait = true
             try await Task.pause(for: .milliseconds(100))
         }
     }
@@ -146,6 +146,16 @@ struct BackupSaveCommand: AsyncParsableCommand {
         // the same flags. The older cluster's snapshots are then ahead of this cluster's few entries, so none of them
         // expires.
         let survey = BackupSurvey(files, for: .timer, history: identity.history, lineage: identity.lineage)
+        warnOfForeignSnapshots(among: files, survey, identity)
+
+        let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
+        let expired = survey.expired(by: rule, newest: newest)
+        for name in expired { try location.remove(name.text) }
+        return !expired.isEmpty
+    }
+
+    private func warnOfForeignSnapshots(among files: [BackupFile], _ survey: BackupSurvey, _ identity: SnapshotIdentity)
+    {
         for other in survey.others {
             Output.error(
                 "Warning: the directory contains snapshots of another history, which are kept: \(other.history)")
@@ -159,10 +169,5 @@ struct BackupSaveCommand: AsyncParsableCommand {
                 "Warning: the directory contains snapshots with changes that this member lacks, as after a start from "
                     + "a clone or an old copy of a disk. They are kept: \(files)")
         }
-
-        let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
-        let expired = survey.expired(by: rule, newest: newest)
-        for name in expired { try location.remove(name.text) }
-        return !expired.isEmpty
     }
 }

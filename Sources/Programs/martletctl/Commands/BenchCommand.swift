@@ -29,14 +29,14 @@ struct BenchCommand: ParsableCommand {
     func run() throws {
         var path = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count = max(0, readlink("/proc/self/exe", &path, path.count))
-        let own = String(decoding: path[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        let ownPath = String(decoding: path[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
 
         let arguments = (["martlet-bench"] + (try benchArguments())).map(RawText.cString) + [nil]
         if words.contains("--help") { Output.write(Array(helpPreface.utf8)) }
 
         signal(SIGPIPE, SIG_DFL)
         // A successful exec does not return. The binary beside this one is preferred to one in PATH.
-        if !own.isEmpty { execv(parentDirectory(of: own) + "/martlet-bench", arguments) }
+        if !ownPath.isEmpty { execv(parentDirectory(of: ownPath) + "/martlet-bench", arguments) }
         execvp("martlet-bench", arguments)
         throw CommandError.failure("cannot run martlet-bench, beside this binary or from PATH: \(errorText(errno))")
     }

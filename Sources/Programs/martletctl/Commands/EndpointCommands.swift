@@ -122,19 +122,19 @@ struct EndpointHealthCommand: AsyncParsableCommand {
     /// Checks the quorum, then the alarms.
     private static func check(_ client: EtcdClient) async -> (took: GoDuration, error: String) {
         let start = NIODeadline.now()
-        var text = await client.quorumError()
+        var problem = await client.quorumError()
         let took = GoDuration(nanoseconds: (NIODeadline.now() - start).nanoseconds)
-        if !text.isEmpty { return (took, text) }
+        if !problem.isEmpty { return (took, problem) }
 
         do throws(ClientError) {
             let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
             if !alarms.isEmpty {
-                text = "Active Alarm(s): " + alarms.map { Printer.name($0.alarm) + " " }.joined()
+                problem = "Active Alarm(s): " + alarms.map { Printer.name($0.alarm) + " " }.joined()
             }
         } catch {
-            text = "Unable to fetch the alarm list"
+            problem = "Unable to fetch the alarm list"
         }
-        return (took, text)
+        return (took, problem)
     }
 }
 

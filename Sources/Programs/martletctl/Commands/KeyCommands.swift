@@ -251,9 +251,8 @@ struct GetCommand: AsyncParsableCommand {
         Output.write(try printer.range(response, parts: printValueOnly ? .valueOnly : .keyAndValue))
 
         // A user who finds no key may have meant a kind of Kubernetes object, as in `get pods`.
-        if response.count == 0, !standsInForEtcd, !arguments.prefix, !arguments.fromKey,
-            let advice = ObjectForm.advice(arguments.words)
-        {
+        let mayMeanKind = response.count == 0 && !standsInForEtcd && !arguments.prefix && !arguments.fromKey
+        if mayMeanKind, let advice = ObjectForm.advice(arguments.words) {
             Output.error(advice)
         }
     }
@@ -299,8 +298,10 @@ struct DeleteCommand: AsyncParsableCommand {
                     progress.update("deleting")
                     try await Task.pause(for: .milliseconds(200))
                     var keys = Etcdserverpb_RangeRequest()
-                    (keys.key, keys.rangeEnd) = (request.key, request.rangeEnd)
-                    (keys.countOnly, keys.serializable) = (true, true)
+                    keys.key = request.key
+                    keys.rangeEnd = request.rangeEnd
+                    keys.countOnly = true
+                    keys.serializable = true
                     let count = try await client.range(keys).count
                     if count > 0 { progress.update("deleting", total: Int(count), unit: "keys") }
                 }

@@ -160,12 +160,12 @@ private final class HeldLease: Sendable {
     private let id: Int64
     private let seconds: Int64
     private let client: EtcdClient
-    private let isGone = Atomic(false)
+    private let isLeaseGone = Atomic(false)
     private let isKeyGone = Atomic(false)
     private let keyWatch = Mutex<Task<Void, any Error>?>(nil)
 
     /// True if the lease has expired, was revoked or was not renewed in time, or if the key of `acquire` was deleted.
-    var isLost: Bool { isGone.load(ordering: .relaxed) || isKeyGone.load(ordering: .relaxed) }
+    var isLost: Bool { isLeaseGone.load(ordering: .relaxed) || isKeyGone.load(ordering: .relaxed) }
 
     private init(_ lease: Etcdserverpb_LeaseGrantResponse, _ client: EtcdClient) {
         id = lease.id
@@ -234,14 +234,14 @@ private final class HeldLease: Sendable {
 
     private func renew() async {
         try? await client.keepAlive(lease: id, seconds: seconds)
-        isGone.store(true, ordering: .relaxed)
+        isLeaseGone.store(true, ordering: .relaxed)
     }
 
     private func revoke(_ renewal: Task<Void, Never>) async {
         keyWatch.withLock { $0?.cancel() }
         // A lost lease is not revoked, because the cluster may be unreachable, and the user must learn of the loss at
         // once.
-        if isGone.load(ordering: .relaxed) { return }
+        if isLeaseGone.load(ordering: .relaxed) { return }
 
         renewal.cancel()
         var request = Etcdserverpb_LeaseRevokeRequest()

@@ -72,6 +72,8 @@ struct MakeMirrorCommand: AsyncParsableCommand {
                     }
                 }
                 defer { reports.cancel() }
+
+                // Without a start revision, the existing keys are copied first.
                 try await mirror.follow(from: rev > 1 ? rev : mirror.copyKeys() + 1)
             }
         }
@@ -80,12 +82,21 @@ struct MakeMirrorCommand: AsyncParsableCommand {
     /// The destination shares the limits of the source, but none of its credentials.
     private func destinationOptions() throws -> GlobalOptions {
         var options = global
-        (options.endpoints, options.discoverySRV) = (words[0], "")
-        (options.cert, options.key, options.cacert) = (destCert, destKey, destCacert)
-        (options.insecureTransport, options.insecureSkipTLSVerify) = (destInsecureTransport, false)
-        (options.user, options.password, options.authJwtToken) = (destUser, destPassword, "")
+        options.endpoints = words[0]
+        options.discoverySRV = ""
 
-        if !destUser.isEmpty, !destUser.contains(":"), destPassword.isEmpty {
+        options.cert = destCert
+        options.key = destKey
+        options.cacert = destCacert
+        options.insecureTransport = destInsecureTransport
+        options.insecureSkipTLSVerify = false
+
+        options.user = destUser
+        options.password = destPassword
+        options.authJwtToken = ""
+
+        let needsPassword = !destUser.isEmpty && !destUser.contains(":") && destPassword.isEmpty
+        if needsPassword {
             guard let line = readPassword(prompt: "Destination Password: ") else {
                 throw CommandError.failure("failed to read the password")
             }
@@ -126,7 +137,10 @@ private actor KeyMirror {
     /// Copies the keys as they are at one revision, and returns that revision.
     func copyKeys() async throws -> Int64 {
         var request = Etcdserverpb_RangeRequest()
-        (request.key, request.rangeEnd, request.limit) = (keys.key, keys.end, Self.pageKeys)
+        request.key = keys.key
+        request.rangeEnd = keys.end
+        request.limit = Self.pageKeys
+
         while true {
             let page = try await source.range(request)
             if request.revision == 0 { request.revision = page.header.revision }
@@ -137,7 +151,8 @@ private actor KeyMirror {
                 let bytes = newPrefix.count + record.key.count + record.value.count
                 if batchBytes + bytes > Self.batchBytesMax {
                     try await write(batch)
-                    (batch, batchBytes) = ([], 0)
+                    batch = []
+                    batchBytes = 0
                 }
                 batch.append(operation(record, isDelete: false))
                 batchBytes += bytes
@@ -160,7 +175,8 @@ private actor KeyMirror {
                 isFirst = false
                 try await watch()
             } catch let error as ClientError {
-                if isFirst || error.isRefusal || error.isLasting || error.code == .resourceExhausted { throw error }
+                let isFatal = isFirst || error.isRefusal || error.isLasting || error.code == .resourceExhausted
+                if isFatal { throw error }
                 Output.error("waiting for the source at revision \(nextRevision): \(error)")
             }
             try await Task.pause(for: .milliseconds(200))
@@ -170,7 +186,8 @@ private actor KeyMirror {
     private func watch() async throws {
         var request = Etcdserverpb_WatchCreateRequest()
         (request.key, request.rangeEnd) = keys
-        (request.startRevision, request.progressNotify) = (nextRevision, true)
+        request.startRevision = nextRevision
+        request.progressNotify = true
 
         for try await response in try await source.watch(request, requiresLeader: true) {
             if response.canceled { throw CommandError.failure(response.reasonOfCancellation) }

@@ -119,7 +119,8 @@ struct RoleGrantPermissionCommand: AsyncParsableCommand {
         }
 
         let range = try permissionRange(Array(words.dropFirst(2)), prefix: prefix, fromKey: fromKey)
-        (request.perm.key, request.perm.rangeEnd) = (Data(range.key), Data(range.end))
+        request.perm.key = Data(range.key)
+        request.perm.rangeEnd = Data(range.end)
 
         let response = try await global.session { [request] in try await $0.roleGrantPermission(request) }
         Output.write(try printer.change(response, response.header, "Role \(words[0]) updated"))
@@ -148,7 +149,8 @@ struct RoleRevokePermissionCommand: AsyncParsableCommand {
         var request = Etcdserverpb_AuthRoleRevokePermissionRequest()
         request.role = words[0]
         let range = try permissionRange(Array(words.dropFirst(1)), prefix: prefix, fromKey: fromKey)
-        (request.key, request.rangeEnd) = (Data(range.key), Data(range.end))
+        request.key = Data(range.key)
+        request.rangeEnd = Data(range.end)
         let response = try await global.session { [request] in try await $0.roleRevokePermission(request) }
 
         let keys =
@@ -169,7 +171,10 @@ private func permissionRange(
     let key = RawText.bytes(words[0])
     // Without a key, the flags mean all keys.
     if key.isEmpty { return ([0], prefix || fromKey ? [0] : []) }
-    guard words.count > 1 else { return (key, prefix ? KeyRange.prefixEnd(key) : fromKey ? [0] : []) }
+    guard words.count > 1 else {
+        if prefix { return (key, KeyRange.prefixEnd(key)) }
+        return (key, fromKey ? [0] : [])
+    }
 
     if prefix { throw .badArguments("unexpected endkey argument with --prefix flag") }
     if fromKey { throw .badArguments("unexpected endkey argument with --from-key flag") }

@@ -42,10 +42,10 @@ struct SnapshotConvertCommand: ParsableCommand {
             let target = try SnapshotFile(partOf: newFile)
 
             try saved.withStore(in: parentDirectory(of: newFile)) { store in
-                let own = SnapshotStream.Format.martlet(
+                let martletFormat = SnapshotStream.Format.martlet(
                     clusterID: saved.image.clusterID, memberID: saved.image.memberID)
                 let stream = try SnapshotStream(
-                    format == .etcd ? .etcd(storageVersion: nil) : own, reader: try store.makeImageReader())
+                    format == .etcd ? .etcd(storageVersion: nil) : martletFormat, reader: try store.makeImageReader())
 
                 var doneBytes = 0
                 while let chunk = try stream.nextChunk() {

@@ -117,8 +117,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
         guard !dataDir.isEmpty else { throw CommandError.failure("required flag(s) \"data-dir\" not set") }
 
         let bump = bumpRevision ?? Self.revisionBump
-        let marks = markCompacted ?? (bump > 0)
-        guard marks == (bump > 0) else {
+        let marksCompacted = markCompacted ?? (bump > 0)
+        guard marksCompacted == (bump > 0) else {
             throw CommandError.badArguments("--mark-compacted required if --revision-bump > 0")
         }
         guard let bump = Int64(exactly: bump) else { throw CommandError.badArguments("--bump-revision is too large") }
@@ -149,6 +149,10 @@ struct SnapshotRestoreCommand: ParsableCommand {
             try restore.run(progress: progress.transfer) { Output.error("Warning: \($0)") }
         }
 
+        report(outcome, dataDir: dataDir)
+    }
+
+    private func report(_ outcome: SnapshotRestore.Outcome, dataDir: String) {
         if let replacement = outcome.replacement { Output.error(replacement) }
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
 

@@ -145,8 +145,8 @@ enum TxnGrammar {
 
     /// Removes blanks at both ends.
     static func trimmed(_ bytes: some Collection<UInt8>) -> [UInt8] {
-        let front = bytes.drop { isBlank($0) }
-        var trimmed = Array(front)
+        let rest = bytes.drop { isBlank($0) }
+        var trimmed = Array(rest)
         while let last = trimmed.last, isBlank(last) { trimmed.removeLast() }
         return trimmed
     }

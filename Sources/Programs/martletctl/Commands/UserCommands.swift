@@ -160,10 +160,11 @@ struct UserGrantRoleCommand: AsyncParsableCommand {
 
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserGrantRoleRequest()
-        (request.user, request.role) = (words[0], words[1])
+        request.user = words[0]
+        request.role = words[1]
         let response = try await global.session { [request] in try await $0.userGrantRole(request) }
-        let words = "Role \(words[1]) is granted to user \(words[0])"
-        Output.write(try printer.change(response, response.header, words))
+        let message = "Role \(words[1]) is granted to user \(words[0])"
+        Output.write(try printer.change(response, response.header, message))
     }
 }
 
@@ -182,10 +183,11 @@ struct UserRevokeRoleCommand: AsyncParsableCommand {
 
         let printer = try global.printer()
         var request = Etcdserverpb_AuthUserRevokeRoleRequest()
-        (request.name, request.role) = (words[0], words[1])
+        request.name = words[0]
+        request.role = words[1]
         let response = try await global.session { [request] in try await $0.userRevokeRole(request) }
-        let words = "Role \(words[1]) is revoked from user \(words[0])"
-        Output.write(try printer.change(response, response.header, words))
+        let message = "Role \(words[1]) is revoked from user \(words[0])"
+        Output.write(try printer.change(response, response.header, message))
     }
 }
 

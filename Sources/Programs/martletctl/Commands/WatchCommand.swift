@@ -138,7 +138,7 @@ private actor Watcher {
     /// Watches on the current stream that wait for their `created` response, in the order of their requests.
     private var pending: [Int] = []
     /// Maps the server's watch IDs of the current stream to indexes in `watches`.
-    private var numbers: [Int64: Int] = [:]
+    private var indexesByWatchID: [Int64: Int] = [:]
     private var stream: EtcdClient.WatchStream?
     /// The continuation of `run` while it waits for the first watch, as in interactive mode.
     private var waiter: CheckedContinuation<Void, Never>?
@@ -172,7 +172,8 @@ private actor Watcher {
             do {
                 let stream = try await client.watchStream()
                 self.stream = stream
-                (pending, numbers) = ([], [:])
+                pending = []
+                indexesByWatchID = [:]
                 for index in watches.indices { await create(index, on: stream) }
                 for try await response in stream { try handle(response) }
             } catch let error as ClientError {
@@ -194,7 +195,7 @@ private actor Watcher {
     private func handle(_ response: Etcdserverpb_WatchResponse) throws {
         if response.created, !pending.isEmpty {
             let index = pending.removeFirst()
-            numbers[response.watchID] = index
+            indexesByWatchID[response.watchID] = index
             // A watch for new events gets a fixed start revision, so that it misses no event during a reconnection.
             if watches[index].request.startRevision == 0 {
                 watches[index].request.startRevision = response.header.revision + 1
@@ -209,14 +210,15 @@ private actor Watcher {
         }
 
         // The start revision advances, so that a new stream does not repeat the events.
-        let index = numbers[response.watchID]
+        let index = indexesByWatchID[response.watchID]
         if let index, response.deliveredRevision >= watches[index].request.startRevision, !response.fragment {
             watches[index].request.startRevision = response.deliveredRevision + 1
         }
 
         let isProgress = response.events.isEmpty && response.header.revision != 0
         // A progress response that names no watch applies to all watches of the stream, and is printed for each.
-        for _ in 0..<(isProgress && index == nil ? numbers.count : 1) {
+        let copies = isProgress && index == nil ? indexesByWatchID.count : 1
+        for _ in 0..<copies {
             if isProgress { Output.write(Array("progress notify: \(response.header.revision)\n".utf8)) }
             Output.write(try printer.watch(response))
         }

@@ -36,13 +36,13 @@ final class ConsoleRelay: HTTPResponder {
             return reply.send(HTTPResponse(status: 403, text: "the console does not respond to other web sites\n"))
         }
 
-        var passed = Self.request(request.method, path + (request.query.isEmpty ? "" : "?" + request.query))
-        if request.method == "POST" { passed.body = Array(request.body.readableBytesView) }
+        var relayed = Self.request(request.method, path + (request.query.isEmpty ? "" : "?" + request.query))
+        if request.method == "POST" { relayed.body = Array(request.body.readableBytesView) }
         let hasOwnUser = client.configuration.credentials != nil || client.configuration.token != nil
-        if !hasOwnUser, let token = request.header("authorization") { passed.headers.append(("Authorization", token)) }
+        if !hasOwnUser, let token = request.header("authorization") { relayed.headers.append(("Authorization", token)) }
 
-        let response = reply.eventLoop.makeFutureWithTask { [client, passed] in
-            await ConsoleRelay.respond(passed, client)
+        let response = reply.eventLoop.makeFutureWithTask { [client, relayed] in
+            await ConsoleRelay.respond(relayed, client)
         }
         response.whenSuccess { reply.send($0) }
     }
@@ -58,7 +58,8 @@ final class ConsoleRelay: HTTPResponder {
         let isPlain = rest.split(separator: "/").allSatisfy { part in
             !part.hasPrefix(".") && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         }
-        return isPlain && (rest == "/console" || rest.hasPrefix("/console/")) ? rest : nil
+        let isConsole = rest == "/console" || rest.hasPrefix("/console/")
+        return isPlain && isConsole ? rest : nil
     }
 
     private static func respond(_ request: HTTPClient.Request, _ client: EtcdClient) async -> HTTPResponse {

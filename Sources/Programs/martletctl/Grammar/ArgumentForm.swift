@@ -31,7 +31,9 @@ struct ArgumentForm {
         _ line: [String], tool: ToolName = .current, host: OwnHost? = nil, environment: (String) -> String?
     ) throws(CommandError) {
         let tree = try CommandTree(line, tool: tool)
-        (arguments, advice) = (tree.path, tree.advice)
+        arguments = tree.path
+        advice = tree.advice
+
         if tree.isHelp {
             arguments.insert("help", at: 0)
             return
@@ -48,7 +50,8 @@ struct ArgumentForm {
 
         var scan: FlagScan
         if let objects = try ObjectForm.scan(tree, flags: flags, tool: tool) {
-            (arguments, scan) = (["resource", "get"], objects)
+            arguments = ["resource", "get"]
+            scan = objects
         } else {
             let translated = try ObjectForm.arguments(of: tree)
             do { scan = try FlagScan(translated, flags: flags, keepsUnknown: tree.path == ["bench"]) } catch {
@@ -88,10 +91,10 @@ extension FlagScan {
         let names = Set(DeclaredFlags.global.bySpelling.values.map(\.name)).subtracting(["--help", "--version"])
         for name in names.sorted() + (isOfEndpoint ? ["--cluster"] : []) where !name.hasPrefix("--no-") {
             let variable = "ETCDCTL_" + name.dropFirst(2).uppercased().split(separator: "-").joined(separator: "_")
-            guard value(name) == nil, value("--no-" + name.dropFirst(2)) == nil, let flag = flags[name],
-                let value = environment(variable), !value.isEmpty
-            else { continue }
-            try add(flag, value, source: variable)
+            let isGiven = value(name) != nil || value("--no-" + name.dropFirst(2)) != nil
+            guard !isGiven, let flag = flags[name] else { continue }
+            guard let text = environment(variable), !text.isEmpty else { continue }
+            try add(flag, text, source: variable)
         }
     }
 

@@ -6,7 +6,7 @@ import MartletHostPlans
 /// that the user has set always takes precedence.
 extension FlagScan {
     /// The commands whose only positional argument is a backup location, which defaults to the host's.
-    private static let takersOfLocation = ["list", "verify", "log", "remove"].map { ["backup", $0] }
+    private static let commandsWithLocation = ["list", "verify", "log", "remove"].map { ["backup", $0] }
 
     /// Adds the host's defaults. Returns the environment variables that the command needs for the host's S3 bucket.
     mutating func addDefaults(
@@ -25,9 +25,12 @@ extension FlagScan {
 
         let location = host.backupLocation
         guard !location.isEmpty else { return [:] }
-        if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
+        let hasNoArguments = words.isEmpty && tail.count < 2
+        if Self.commandsWithLocation.contains(command), hasNoArguments { words = [location] }
+
         // Only backups record the times of changes, so a flag with a time implies them as the source.
-        if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
+        let namesTime = value("--to-time") != nil || value("--since") != nil
+        if namesTime, !namesEndpoint { addDefault("--from", location, flags) }
         let continuesInBackups = command == ["deleted"] || command == ["resource", "history"]
         if continuesInBackups, value("--from") == nil, !namesEndpoint { addDefault("--backups", location, flags) }
 

@@ -34,7 +34,8 @@ struct FlagScan {
                 tail = [argument] + rest
                 return
             }
-            if !Self.isFlag(argument) || keepsUnknown && flags[Self.parts(argument).spelling] == nil {
+            let isPositional = !Self.isFlag(argument) || (keepsUnknown && flags[Self.parts(argument).spelling] == nil)
+            if isPositional {
                 words.append(argument)
             } else if argument.utf8.starts(with: "--".utf8) {
                 try readLong(argument, &rest)

@@ -96,9 +96,9 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
 
     /// The endpoint that the source names; nil for a file.
     private func endpoint() throws -> String? {
-        var about = stat()
-        if stat(source, &about) == 0 {
-            switch about.st_mode & S_IFMT {
+        var status = stat()
+        if stat(source, &status) == 0 {
+            switch status.st_mode & S_IFMT {
             case S_IFREG: return nil
             case S_IFSOCK: return "unix://" + source
             default: throw TransferError("\(source) is not a file: name kine's state.db")

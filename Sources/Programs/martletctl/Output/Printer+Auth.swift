@@ -115,7 +115,8 @@ extension Printer {
 
     /// A permission's range in etcdctl's form: a key, `[a, b)`, `[a, b) (prefix a)`, or `[a, <open ended>`.
     private func range(_ permission: Authpb_Permission) -> [UInt8] {
-        let (key, end) = (Array(permission.key), Array(permission.rangeEnd))
+        let key = Array(permission.key)
+        let end = Array(permission.rangeEnd)
         if end.isEmpty { return Array("\t".utf8) + key }
         var line = Self.range(key, end)
         if !key.isEmpty, KeyRange.prefixEnd(key) == end { line += Array(" (prefix ".utf8) + key + Array(")".utf8) }

@@ -13,9 +13,11 @@ extension Printer {
             },
             json: { json in
                 json.object { json in
-                    isHex
-                        ? hexMembers(response, into: &json)
-                        : json.members(response.header, response.hasHeader, response.members)
+                    if isHex {
+                        hexMembers(response, into: &json)
+                    } else {
+                        json.members(response.header, response.hasHeader, response.members)
+                    }
                 }
             },
             fields: { text in
@@ -147,6 +149,10 @@ extension JSONText {
     /// Writes an array of strings, or `null` if it is empty.
     fileprivate mutating func field(_ name: String, strings: [String]) {
         self.name(name)
-        strings.isEmpty ? null() : array { json in for string in strings { json.value(string) } }
+        if strings.isEmpty {
+            null()
+        } else {
+            array { json in for string in strings { json.value(string) } }
+        }
     }
 }

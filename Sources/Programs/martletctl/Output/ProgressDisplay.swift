@@ -40,12 +40,20 @@ final class ProgressDisplay: Sendable {
     func update(_ step: String, done: Int? = nil, total: Int? = nil, unit: String = "bytes") {
         state.withLock { state in
             if state.step != step { state.start = .now() }
-            (state.step, state.done, state.total, state.unit) = (step, done, total.map { max($0, done ?? 0) }, unit)
+            state.step = step
+            state.done = done
+            state.total = total.map { max($0, done ?? 0) }
+            state.unit = unit
         }
     }
 
     /// The progress callback for the operations of DataTransfer.
-    var transfer: TransferProgress { { self.update($0, done: $1 == 0 && $2 == nil ? nil : $1, total: $2) } }
+    var transfer: TransferProgress {
+        { step, done, total in
+            let hasFigures = done != 0 || total != nil
+            self.update(step, done: hasFigures ? done : nil, total: total)
+        }
+    }
 
     /// Writes to stdout without mixing the text into the progress line.
     func print(_ text: String) {

@@ -45,7 +45,9 @@ struct DescribeCommand: AsyncParsableCommand {
         _ record: Mvccpb_KeyValue, _ key: String, _ location: ObjectIdentity, _ resource: Resource
     ) -> String {
         let bytes = Array(record.value)
-        let (header, encryption) = (ObjectHeader(bytes), Encryption(bytes))
+        let header = ObjectHeader(bytes)
+        let encryption = Encryption(bytes)
+
         var fields = header?.encoding == .json ? (try? JSONValue(parsing: bytes))?.object : nil
         var annotations = header?.annotations ?? [:]
         if !secrets.showSecrets, SecretMask.applies(to: Unstructured(fields: fields ?? [:]), in: resource) {

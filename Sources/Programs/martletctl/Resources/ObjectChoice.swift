@@ -6,7 +6,7 @@ struct ObjectChoice {
     private static let namedObjectsMax = 5
 
     private let selector: LabelSelector
-    private var unjudged = 0
+    private var skippedCount = 0
     private var examples: [String] = []
 
     init(_ text: String?) throws(CommandError) {
@@ -21,8 +21,8 @@ struct ObjectChoice {
             object.header?.labels ?? (try? UnstructuredCodec().decode(object.bytes, at: object.identity))?.labels
         if let labels { return selector.matches(labels) }
 
-        unjudged += 1
-        if unjudged <= Self.namedObjectsMax {
+        skippedCount += 1
+        if skippedCount <= Self.namedObjectsMax {
             let name = [object.identity.namespace, object.identity.name].compactMap { $0 }.joined(separator: "/")
             examples.append("\(name) is \(Encryption(object.bytes)?.description ?? "in an unknown format")")
         }
@@ -31,10 +31,14 @@ struct ObjectChoice {
 
     /// Describes the objects whose labels could not be read since the last call; nil if there are none.
     mutating func takeWarning() -> String? {
-        defer { (unjudged, examples) = (0, []) }
-        guard unjudged > 0 else { return nil }
+        defer {
+            skippedCount = 0
+            examples = []
+        }
+
+        guard skippedCount > 0 else { return nil }
         return TerminalText.line(
-            "cannot read the labels of \(unjudged) object\(unjudged == 1 ? "" : "s"), skipped (use kubectl): "
+            "cannot read the labels of \(skippedCount) object\(skippedCount == 1 ? "" : "s"), skipped (use kubectl): "
                 + examples.joined(separator: "; "))
     }
 }

@@ -54,8 +54,11 @@ extension OptionNames {
     /// The flags that stand for the library's options.
     static var flags: OptionNames {
         var names = OptionNames()
-        (names.namespace, names.forceConflicts, names.atomic) = ("--namespace", "--force-conflicts", "--atomic")
-        (names.bypass, names.ignoreFinalizers) = ("--bypass-api-server", "--force")
+        names.namespace = "--namespace"
+        names.forceConflicts = "--force-conflicts"
+        names.atomic = "--atomic"
+        names.bypass = "--bypass-api-server"
+        names.ignoreFinalizers = "--force"
         names.allowProtobuf = "--allow-protobuf"
         names.forcePrune = "--force-prune"
         return names

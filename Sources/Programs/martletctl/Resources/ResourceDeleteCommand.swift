@@ -98,20 +98,21 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
             else { throw error }
 
             var target = target
-            (target.resource, target.namespace) = (location.resource, location.namespace)
+            target.resource = location.resource
+            target.namespace = location.namespace
             return try await delete(target, in: store, guards)
         }
     }
 
     private func delete(_ target: Target, in store: ObjectStore, _ guards: DeletionGuard) async throws -> String {
-        let gone = try await store.objects(target.resource, codec: OpaqueCodec()).delete(
+        let deleted = try await store.objects(target.resource, codec: OpaqueCodec()).delete(
             target.name, namespace: target.namespace, preconditions: target.preconditions
         ) { object in
             guard let objection = guards.objection(to: object.bytes, in: target.resource, names: .flags) else { return }
             throw CommandError.failure(TerminalText.line(target.name) + objection)
         }
 
-        let kind = gone.header?.kind ?? target.resource.builtInKind ?? target.resource.name
+        let kind = deleted.header?.kind ?? target.resource.builtInKind ?? target.resource.name
         return TerminalText.line(target.resource.title(kind: kind, name: target.name))
     }
 

@@ -67,7 +67,8 @@ struct ResourceGetCommand: AsyncParsableCommand {
             let kind = try await options.resolve(word, store)
             let resource = kind.resource
             let objects = store.objects(resource, codec: OpaqueCodec())
-            let namespace = allNamespaces || !resource.isNamespaced ? nil : options.namespace ?? "default"
+            let isClusterWide = allNamespaces || !resource.isNamespaced
+            let namespace = isClusterWide ? nil : options.namespace ?? "default"
             var printer = ObjectPrinter(resource: resource, output: output, hasNamespace: allNamespaces)
 
             if !names.isEmpty {
@@ -116,7 +117,12 @@ struct ResourceGetCommand: AsyncParsableCommand {
                     var isChosen = choice.includes(object)
                     if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
                     if case .deleted = event { isChosen = false }
-                    var wasChosen = isChosen ? !chosen.insert(location).inserted : chosen.remove(location) != nil
+                    var wasChosen: Bool
+                    if isChosen {
+                        wasChosen = !chosen.insert(location).inserted
+                    } else {
+                        wasChosen = chosen.remove(location) != nil
+                    }
                     // Without a selector, `chosen` lacks the objects from before `--rev`, so the event's type decides.
                     if selector == nil { wasChosen = if case .added = event { false } else { true } }
 

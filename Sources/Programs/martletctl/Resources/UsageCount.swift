@@ -52,12 +52,18 @@ struct UsageCount {
         if seconds > 0 { try await count.countWrites(client, root, for: .seconds(seconds)) }
 
         var table = UsageTable()
-        (table.report.revision, table.report.recentSeconds) = (Int(count.revision), seconds)
-        (table.report.historyAfter, table.report.isHistoryComplete) = (Int(count.revision), false)
+        table.report.revision = Int(count.revision)
+        table.report.recentSeconds = seconds
+        table.report.historyAfter = Int(count.revision)
+        table.report.isHistoryComplete = false
+
         for (prefix, counted) in count.rows.sorted(by: { $0.key < $1.key }) {
             var row = UsageRow()
-            (row.prefix, row.keys, row.bytes) = (prefix, counted.keys, counted.bytes)
-            (row.writes, row.recentWrites) = (Int(counted.versions), counted.writes)
+            row.prefix = prefix
+            row.keys = counted.keys
+            row.bytes = counted.bytes
+            row.writes = Int(counted.versions)
+            row.recentWrites = counted.writes
             table.report.rows.append(row)
             if counted.isEstimate { table.estimated.insert(prefix) }
         }

@@ -51,8 +51,11 @@ struct ElectionOption: ParsableArguments {
 /// slash. A network share of the form HOST:/PATH is refused.
 private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
-    if text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") { return text }
-    guard !text.drop(while: { $0 != "/" && $0 != ":" }).hasPrefix(":/") else {
+    let isURL = text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://")
+    if isURL { return text }
+
+    let isShare = text.drop(while: { $0 != "/" && $0 != ":" }).hasPrefix(":/")
+    guard !isShare else {
         throw .badArguments("\(text) is a share: mount it, and name a directory below its mount point")
     }
 

@@ -46,7 +46,11 @@ struct TopCommand: AsyncParsableCommand {
 
         let sampler = try ClusterSampler(global)
         do {
-            try await once ? printOnce(sampler) : refresh(sampler)
+            if once {
+                try await printOnce(sampler)
+            } else {
+                try await refresh(sampler)
+            }
         } catch {
             await sampler.close()
             throw error

@@ -50,7 +50,8 @@ struct RevertCommand: AsyncParsableCommand {
                 progress.print(Self.text(plan, state, title: undeletion.registry.title(of: key)) + difference)
             }
 
-            let written = try await recovery.yes && plan.isNeeded ? undeletion.execute(plan) : nil
+            let shouldWrite = recovery.yes && plan.isNeeded
+            let written = shouldWrite ? try await undeletion.execute(plan) : nil
             let isKept = try await undeletion.review(plan, written: written, settle: recovery.settle)
             progress.print(
                 isJSON

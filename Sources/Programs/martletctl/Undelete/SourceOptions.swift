@@ -45,7 +45,9 @@ struct OriginOptions: ParsableArguments {
         if let from, !isLocation, (try? SystemFileSystem().exists(from)) == false {
             throw .failure("\(from) does not exist")
         }
-        guard isLocation || !needsTimes && location.chain == nil && location.history == nil else {
+
+        let needsBackups = needsTimes || location.chain != nil || location.history != nil
+        guard isLocation || !needsBackups else {
             throw .badArguments(
                 "--to-time, --chain and --history need --from with a directory or a bucket. A store and a snapshot "
                     + "have no times: use --to-revision")

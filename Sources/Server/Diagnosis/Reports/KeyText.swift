@@ -19,7 +19,8 @@ package enum KeyText {
 
     /// Reverses `encode`. It can also decode a value in a URL's query. Returns nil for a malformed escape.
     package static func decode(_ text: String) -> Bytes? {
-        var (key, rest) = ([UInt8](), text.utf8[...])
+        var key: [UInt8] = []
+        var rest = text.utf8[...]
         func digit() -> Int? { rest.popFirst().flatMap { Character(Unicode.Scalar($0)).hexDigitValue } }
 
         while let byte = rest.popFirst() {

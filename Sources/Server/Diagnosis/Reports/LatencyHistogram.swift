@@ -7,7 +7,8 @@ package struct LatencyHistogram: Sendable, Equatable {
     package init(_ counts: [Int], firstBound: Double) {
         var bound = firstBound
         for count in counts {
-            buckets.append((buckets.count == counts.count - 1 ? .infinity : bound, total + Double(count)))
+            let isLast = buckets.count == counts.count - 1
+            buckets.append((isLast ? .infinity : bound, total + Double(count)))
             bound *= 2
         }
     }

@@ -59,7 +59,10 @@ extension ReportFields {
     @inline(never)
     fileprivate static func write(_ report: any Report, to json: inout JSONText) {
         json.object { json in
-            var (report, fields) = (report, ReportFields())
+            var report = report
+            var fields = ReportFields()
+
+            // Swapping lends the buffer to `fields` without copying it.
             swap(&json, &fields.text)
             report.list(&fields)
             swap(&json, &fields.text)

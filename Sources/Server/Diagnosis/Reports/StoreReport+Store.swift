@@ -4,7 +4,9 @@ extension StoreReport {
     /// Fills in the figures that the store provides. Those of the leases and the compaction time keep their defaults.
     package init(_ store: Store, quotaBytes: Int64) {
         self.init()
-        let (numbers, sizes) = (store.numbers(), store.backendSizes)
+        let numbers = store.numbers()
+        let sizes = store.backendSizes
+
         revision = Int(numbers.currentRevision)
         compactRevision = Int(max(0, numbers.compactRevision))
         isSweeping = !numbers.isSwept

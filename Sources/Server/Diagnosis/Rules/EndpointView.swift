@@ -52,9 +52,10 @@ package struct EndpointView: Sendable {
         }
 
         // During an election, the members of one cluster name different leaders, but know both.
-        guard !leader.isEmpty, !other.leader.isEmpty, leader != other.leader,
-            !members.contains(other.leader) || !other.members.contains(leader)
-        else { return nil }
+        let leadersDiffer = !leader.isEmpty && !other.leader.isEmpty && leader != other.leader
+        guard leadersDiffer else { return nil }
+        let bothKnowBothLeaders = members.contains(other.leader) && other.members.contains(leader)
+        guard !bothKnowBothLeaders else { return nil }
         return "each has a leader of its own, as after --force-new-cluster"
     }
 }

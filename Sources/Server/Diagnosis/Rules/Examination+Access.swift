@@ -18,7 +18,7 @@ extension Examination {
 
             about(member) {
                 $0.checkRenewal(member, report)
-                if !$0.checkPeerURLs(member) { $0.checkPart(member, report) }
+                if !$0.checkPeerURLs(member) { $0.checkParticipation(member, report) }
             }
         }
 
@@ -36,8 +36,10 @@ extension Examination {
     ) {
         guard client.endsSoon(now: now) else { return }
 
-        let left = Double(client.endTime) - now
-        let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
+        let secondsLeft = Double(client.endTime) - now
+        let expiry =
+            secondsLeft > 0
+            ? "expires in \(Wording.duration(secondsLeft))" : "expired \(Wording.duration(-secondsLeft)) ago"
 
         var remedy =
             "Renew it with kubeadm certs renew, or as below, where CA_FOLDER contains the CA, FOLDER contains the "
@@ -59,8 +61,8 @@ extension Examination {
         }
 
         add(
-            left < Limits.certificateCriticalSeconds ? .critical : .warning,
-            directory == nil ? .clientCertificateEnds : .certificateEnds, "The certificate of \(owner) \(end).",
+            secondsLeft < Limits.certificateCriticalSeconds ? .critical : .warning,
+            directory == nil ? .clientCertificateEnds : .certificateEnds, "The certificate of \(owner) \(expiry).",
             why: "A client with an expired certificate cannot connect. A wrong clock has the same effect.",
             remedy: remedy, command: command)
     }
@@ -114,9 +116,13 @@ extension Examination {
 
         // Members of 0.3.0 and members without a console do not tell what they dial.
         let others = cluster.members.filter { $0.id != member.id }
-        let isKnown = others.contains { $0.report?.access.dialledURLs.isEmpty == false || cluster.newest?.leader == "" }
-        let isUnused = isKnown && !member.peerURLs.contains { isDialled($0, of: member) }
-        guard !access.borrowers.isEmpty || hasMoved(member) && isUnused else { return false }
+        let areDialledURLsKnown = others.contains {
+            $0.report?.access.dialledURLs.isEmpty == false || cluster.newest?.leader == ""
+        }
+        let isUnused = areDialledURLsKnown && !member.peerURLs.contains { isDialled($0, of: member) }
+        let isUnreachable = !access.borrowers.isEmpty || (hasMoved(member) && isUnused)
+        guard isUnreachable else { return false }
+
         addDeadPeerURL(member.peerURLs.joined(separator: ","), of: member, "The other members do not reach it there")
         return true
     }
@@ -202,7 +208,8 @@ extension Examination {
         }
 
         let problem = "The recorded peer URL of \(member.title), "
-        guard !findings.contains(where: { $0.isOf(.peerURLDead) && $0.member == member.title }) else { return }
+        let isReported = findings.contains { $0.isOf(.peerURLDead) && $0.member == member.title }
+        guard !isReported else { return }
 
         for url in member.peerURLs where !isDialled(url, of: member) {
             guard let reason = failures[url] else { continue }
@@ -224,11 +231,12 @@ extension Examination {
 
     // MARK: Members that take no part
 
-    private mutating func checkPart(_ member: ObservedMember, _ report: MemberReport) {
+    private mutating func checkParticipation(_ member: ObservedMember, _ report: MemberReport) {
         // Other rules explain a cluster without a leader, and a recovery.
         guard let newest = cluster.newest, !newest.leader.isEmpty, !report.isRecovering else { return }
 
-        if report.leader.isEmpty || report.appliedIndex == 0 && newest.appliedIndex > 0 {
+        let lacksData = report.appliedIndex == 0 && newest.appliedIndex > 0
+        if report.leader.isEmpty || lacksData {
             let state = report.appliedIndex == 0 ? "has no data yet" : "follows no leader"
             add(
                 .warning, .memberApart, "\(member.title) responds, but \(state).",

@@ -24,13 +24,14 @@ extension Examination {
 
             // A majority that does not respond may only be cut off. Forcing a new cluster would lose the writes it
             // accepts.
+            let isMajoritySilent = silent.count(where: { !$0.isLearner }) >= needed
             let advice: String =
-                silent.count(where: { !$0.isLearner }) >= needed
+                isMajoritySilent
                 ? "This member may only be cut off, while the others accept writes. Check its network, and run "
                     + "martletctl doctor on their hosts. Only if you have seen that they are lost, follow \"A majority "
                     + "is lost\" in the manual."
                 : "Check the network first: the members that do not respond may run. If their data is lost, "
-                    + "\(wayAlone(without: silent))."
+                    + "\(adviceToContinue(without: silent))."
             return add(
                 .critical, .quorumLost, problem,
                 why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
@@ -81,7 +82,7 @@ extension Examination {
             + "member."
     }
 
-    private func wayAlone(without silent: [ObservedMember]) -> String {
+    private func adviceToContinue(without silent: [ObservedMember]) -> String {
         isSetUp && silent.count == cluster.members.count - 1
             ? "run martletctl invite --replace \(silent.map(\.title).joined(separator: ",")) on this host"
             : "start one intact member once with --force-new-cluster and add the others again; without such a member, "
@@ -137,10 +138,9 @@ extension Examination {
         var widest = (seconds: 0.0, ahead: "", behind: "")
         for one in cluster.members {
             for other in cluster.members {
-                guard let ahead = one.clockOffsetSeconds, let behind = other.clockOffsetSeconds,
-                    ahead - behind > Limits.clockSeconds + one.clockErrorSeconds + other.clockErrorSeconds,
-                    ahead - behind > widest.seconds
-                else { continue }
+                guard let ahead = one.clockOffsetSeconds, let behind = other.clockOffsetSeconds else { continue }
+                let tolerance = Limits.clockSeconds + one.clockErrorSeconds + other.clockErrorSeconds
+                guard ahead - behind > tolerance, ahead - behind > widest.seconds else { continue }
                 widest = (ahead - behind, one.title, other.title)
             }
         }
@@ -184,7 +184,8 @@ extension Examination {
 
     /// Lists the members' values; nil if the known ones are equal.
     private func differences(among members: [ObservedMember], _ value: (MemberReport) -> String?) -> String? {
-        var (values, parts) = ([String](), [String]())
+        var values: [String] = []
+        var parts: [String] = []
         for member in members {
             guard let value = member.report.flatMap(value) else { continue }
             values.append(value)

@@ -69,9 +69,11 @@ extension Examination {
     /// - Parameter now: The time on the owner's clock, in seconds since 1970.
     package mutating func checkCertificates(_ certificates: [CertificateReport], of owner: String, now: Double) {
         for certificate in certificates {
-            let left = Double(certificate.endTime) - now
-            guard left < Limits.certificateWarningSeconds else { continue }
-            let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
+            let secondsLeft = Double(certificate.endTime) - now
+            guard secondsLeft < Limits.certificateWarningSeconds else { continue }
+            let expiry =
+                secondsLeft > 0
+                ? "expires in \(Wording.duration(secondsLeft))" : "expired \(Wording.duration(-secondsLeft)) ago"
 
             var remedy =
                 "Renew it with kubeadm certs renew, or as below, where CA_FOLDER contains the CA, FOLDER contains the "
@@ -95,8 +97,8 @@ extension Examination {
             }
 
             add(
-                left < Limits.certificateCriticalSeconds ? .critical : .warning, .certificateEnds,
-                "The certificate of \(owner) (--\(certificate.flag)) \(end).",
+                secondsLeft < Limits.certificateCriticalSeconds ? .critical : .warning, .certificateEnds,
+                "The certificate of \(owner) (--\(certificate.flag)) \(expiry).",
                 why: "New connections fail with an expired certificate.", remedy: remedy, command: command)
         }
     }
@@ -148,18 +150,23 @@ extension Examination {
 
         let interval = Double(report.backupIntervalSeconds)
         let age = report.time - report.backupTime
-        let hadChance = report.backupFailures > 0 || report.runningSeconds > 2 * interval
-        guard interval > 0, age > 2 * interval, hadChance else { return }
+        let wasBackupDue = report.backupFailures > 0 || report.runningSeconds > 2 * interval
+        guard interval > 0, age > 2 * interval, wasBackupDue else { return }
 
         // With continuous backups, only the lag tells what a restore loses.
         let isContinuous = report.backupChangesIntervalSeconds > 0
+        let problem: String
+        if report.backupTime > 0 {
+            problem =
+                "The last \(isContinuous ? "snapshot" : "backup") of \(member.title) is \(Wording.duration(age)) old."
+        } else if isContinuous {
+            problem = "No snapshot of \(member.title) has succeeded since its start."
+        } else {
+            problem = "No scheduled backup of \(member.title) has succeeded."
+        }
+
         add(
-            .warning, .backupOverdue,
-            report.backupTime > 0
-                ? "The last \(isContinuous ? "snapshot" : "backup") of \(member.title) is \(Wording.duration(age)) old."
-                : isContinuous
-                    ? "No snapshot of \(member.title) has succeeded since its start."
-                    : "No scheduled backup of \(member.title) has succeeded.",
+            .warning, .backupOverdue, problem,
             why: isContinuous
                 ? "A restore needs a snapshot and every incremental file since, so those pile up."
                 : "A restore loses all writes since the last backup.",

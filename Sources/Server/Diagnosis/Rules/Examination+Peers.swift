@@ -11,15 +11,17 @@ extension Examination {
         /// True if one side's certificate was refused, or only one side uses TLS. Only specific messages count, because
         /// a handshake also fails if the member does not respond.
         var isOfTLS: Bool {
-            says("certificate", "remote error: tls", "handshake failed", "look like a TLS", "wants TLS")
+            reasonContains("certificate", "remote error: tls", "handshake failed", "look like a TLS", "wants TLS")
         }
 
         /// True if a process responds at the peer URL, so that starting the member cannot help.
         var isRefusal: Bool {
-            isOfTLS || says("cluster ID mismatch", "the call is for member", "peer protocol version", "removed from")
+            isOfTLS
+                || reasonContains(
+                    "cluster ID mismatch", "the call is for member", "peer protocol version", "removed from")
         }
 
-        private func says(_ phrases: String...) -> Bool {
+        private func reasonContains(_ phrases: String...) -> Bool {
             let bytes = Array(reason.utf8)
             return phrases.contains { phrase in bytes.indices.contains { bytes[$0...].starts(with: phrase.utf8) } }
         }

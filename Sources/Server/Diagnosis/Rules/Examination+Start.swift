@@ -23,7 +23,9 @@ extension Examination {
         // A member of another cluster that connected in the last minute may have joined this cluster since.
         let peerURLs: [String] = cluster.members.filter(\.responds).flatMap(\.peerURLs)
         for stranger in report.start.strangers {
-            if stranger.split(separator: " ").contains(where: { peerURLs.contains(String($0)) }) { continue }
+            let hasJoined = stranger.split(separator: " ").contains { peerURLs.contains(String($0)) }
+            if hasJoined { continue }
+
             add(
                 .warning, .strangerDials, "\(member.title) receives connections from \(stranger).",
                 why: "That cluster mistakes this address for one of its members. Its requests are refused.",

@@ -3,11 +3,11 @@ extension Examination {
     static let compaction = "This command removes the history permanently, and clients that lag must list again:"
 
     mutating func checkCorruption(_ newest: MemberReport) {
-        let named = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
+        let alarmedIDs = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
         let voters = cluster.members.filter { !$0.isLearner }
-        let hasSoundMajority = voters.count { $0.responds && !named.contains($0.id) } > voters.count / 2
+        let hasSoundMajority = voters.count { $0.responds && !alarmedIDs.contains($0.id) } > voters.count / 2
 
-        for id in named {
+        for id in alarmedIDs {
             let member = cluster.members.first { $0.id == id }
             var remedy =
                 "Compare the members' hashes. If they are equal, run martletctl alarm disarm. This prints the hashes:"
@@ -107,12 +107,13 @@ extension Examination {
     mutating func checkCompaction(_ report: MemberReport) {
         let store = report.store
         let isAutomatic = report.flags.contains { $0.name == "auto-compaction-retention" && $0.value != "0" }
-        let isMuch =
+        let hasMuchHistory =
             store.oldVersions >= max(Limits.oldVersions, store.keys)
             || (store.quotaBytes > 0 && store.historyBytes > store.quotaBytes / 2)
         let age = min(report.time - store.compactionTime, report.runningSeconds)
         guard historyHolder == nil else { return }
-        guard !isAutomatic, isMuch, store.compactRevision == 0 || age > Limits.compactionSeconds else { return }
+        let isOverdue = store.compactRevision == 0 || age > Limits.compactionSeconds
+        guard !isAutomatic, hasMuchHistory, isOverdue else { return }
 
         let when = store.compactRevision == 0 ? "was never compacted" : "was not compacted for \(Wording.duration(age))"
         add(

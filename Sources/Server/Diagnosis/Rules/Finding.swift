@@ -66,7 +66,8 @@ package enum Wording {
     private static func scaled(_ value: Double, _ units: [(size: Double, name: String)]) -> String {
         let unit = units.first { value >= $0.size } ?? units[units.count - 1]
         let tenths = Int(min(1e15, max(0, value / unit.size * 10)).rounded())
-        let number = tenths >= 100 || tenths % 10 == 0 ? "\((tenths + 5) / 10)" : "\(tenths / 10).\(tenths % 10)"
+        let omitsDecimal = tenths >= 100 || tenths % 10 == 0
+        let number = omitsDecimal ? "\((tenths + 5) / 10)" : "\(tenths / 10).\(tenths % 10)"
         return "\(number) \(unit.name)"
     }
 }

@@ -35,10 +35,12 @@ package struct VolatileUse: Equatable, Sendable {
 
     /// The finding for a durable store that has the mark, or whose k3s names a volatile store.
     package var finding: Finding? {
-        guard let failure else { return sharing ?? refusal }
-        guard isNamedByK3s ?? (hasTraces && durableAPIServerCount == 0) else { return leftMark }
+        guard let failure else { return sharingFinding ?? errorFinding }
+
+        let isInUse = isNamedByK3s ?? (hasTraces && durableAPIServerCount == 0)
+        guard isInUse else { return leftoverMarkFinding }
         // A volatile store refuses to start beside a cluster.
-        if memberCount > 1 { return sharing }
+        if memberCount > 1 { return sharingFinding }
 
         return Finding(
             .critical, .volatileStoreDown, "The volatile store of the Leases does not respond: \(failure).",
@@ -47,7 +49,7 @@ package struct VolatileUse: Equatable, Sendable {
             command: "systemctl enable --now martlet-volatile")
     }
 
-    private var sharing: Finding? {
+    private var sharingFinding: Finding? {
         var signs: [String] = []
         if memberCount > 1 { signs.append("the cluster has \(memberCount) members") }
         if serverNodeCount > 1 { signs.append("\(serverNodeCount) Nodes are servers") }
@@ -82,7 +84,7 @@ package struct VolatileUse: Equatable, Sendable {
             : (steps + ":", "systemctl disable --now martlet-volatile && " + Self.releaseCommand)
     }
 
-    private var refusal: Finding? {
+    private var errorFinding: Finding? {
         guard !errors.isEmpty else { return nil }
         return Finding(
             .critical, .volatileStoreFails,
@@ -92,7 +94,7 @@ package struct VolatileUse: Equatable, Sendable {
             command: "journalctl -u martlet-volatile -n 100")
     }
 
-    private var leftMark: Finding {
+    private var leftoverMarkFinding: Finding {
         Finding(
             .note, .volatileMarkLeft, "The store has the mark of a volatile store, but none is in use.",
             why: "That is normal after a restore on a new host. A single member with the mark refuses a second one.",

@@ -18,7 +18,7 @@ struct HistoryWalk {
     /// The revisions that have been read, each with the index of its first event that has not been visited.
     private var unvisited = Deque<(revision: RevisionEvents, sub: UInt32)>()
     /// The rest of a stored revision that is too large for one step.
-    private var large: (revision: Int64, sub: UInt32)?
+    private var largeRevision: (revision: Int64, sub: UInt32)?
     private var spent = (events: 0, bytes: 0)
 
     init(from revision: Int64) { floor = revision }
@@ -37,19 +37,20 @@ struct HistoryWalk {
             spent.events += 1
         }
 
-        var room = ScannedStore.stepRows
+        var eventsLeft = ScannedStore.stepRows
         if unvisited.isEmpty { try read(source) }
-        while room > 0, let (revision, sub) = unvisited.popFirst() {
-            let slice = revision.slice(from: sub, maxEvents: room)
+        while eventsLeft > 0, let (revision, sub) = unvisited.popFirst() {
+            let slice = revision.slice(from: sub, maxEvents: eventsLeft)
             for event in slice.events {
                 visit(revision.main, event)
-                spent = (spent.events + 1, spent.bytes + event.recordCount)
+                spent.events += 1
+                spent.bytes += event.recordCount
             }
             if let next = slice.nextSub { unvisited.prepend((revision, next)) }
-            room -= slice.events.count
+            eventsLeft -= slice.events.count
         }
 
-        if let block, block.position >= floor, unvisited.isEmpty, large == nil {
+        if let block, block.position >= floor, unvisited.isEmpty, largeRevision == nil {
             floor = block.start
             self.block = nil
         }
@@ -58,11 +59,13 @@ struct HistoryWalk {
 
     /// Reads the next part of the current block into `unvisited`, from memory if possible and otherwise from the file.
     private mutating func read(_ source: ScannedStore) throws(StoreError) {
-        let (rows, bytes) = (ScannedStore.stepRows, ScannedStore.stepBytes)
-        if let (revision, sub) = large {
+        let rows = ScannedStore.stepRows
+        let bytes = ScannedStore.stepBytes
+
+        if let (revision, sub) = largeRevision {
             let slice = try source.reader.historySlice(of: revision, from: sub, maxEvents: rows)
             unvisited.append((RevisionEvents(main: revision, events: slice?.events ?? []), 0))
-            large = slice?.nextSub.map { (revision, $0) }
+            largeRevision = slice?.nextSub.map { (revision, $0) }
             return
         }
 
@@ -78,7 +81,7 @@ struct HistoryWalk {
                 after: after, maxRevisions: Int(floor - after), maxBytes: bytes, maxEvents: rows, wantPrevious: false)
             for revision in found where revision.main <= floor {
                 if revision.events.count > rows {
-                    large = (revision.main, 0)
+                    largeRevision = (revision.main, 0)
                 } else {
                     unvisited.append((revision, 0))
                 }

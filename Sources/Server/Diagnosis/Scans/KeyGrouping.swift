@@ -14,22 +14,22 @@ package enum KeyGrouping: Sendable {
     /// The key's prefix, with a slash at its end; nil if it has none.
     package func prefix(of key: Bytes) -> Bytes? {
         let key = key.array
-        func part(from start: Int) -> ArraySlice<UInt8>? {
+        func segment(from start: Int) -> ArraySlice<UInt8>? {
             key.dropFirst(start).firstIndex(of: Self.slash).map { key[start...$0] }
         }
 
-        var last: ArraySlice<UInt8>?
+        var lastSegment: ArraySlice<UInt8>?
         switch self {
-        case .level(let prefix): last = part(from: max(1, prefix.count))
-        case .resources(let root) where !key.starts(with: root.array): last = part(from: 1)
+        case .level(let prefix): lastSegment = segment(from: max(1, prefix.count))
+        case .resources(let root) where !key.starts(with: root.array): lastSegment = segment(from: 1)
         case .resources(let root):
-            last = part(from: root.count)
+            lastSegment = segment(from: root.count)
             // API groups, and services with their specs and endpoints, have one more level.
-            if let first = last, first.contains(UInt8(ascii: ".")) || first.elementsEqual("services/".utf8) {
-                last = part(from: first.endIndex) ?? first
+            if let first = lastSegment, first.contains(UInt8(ascii: ".")) || first.elementsEqual("services/".utf8) {
+                lastSegment = segment(from: first.endIndex) ?? first
             }
         }
 
-        return last.map { Bytes(Array(key[..<$0.endIndex])) }
+        return lastSegment.map { Bytes(Array(key[..<$0.endIndex])) }
     }
 }

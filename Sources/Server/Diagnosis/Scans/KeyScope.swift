@@ -25,7 +25,8 @@ package struct KeyScope: Sendable, Equatable {
 
     /// Returns whether the key is in the scope, by a binary search of the ranges.
     package func contains(_ key: Bytes) -> Bool {
-        var (low, high) = (spans.startIndex, spans.endIndex)
+        var low = spans.startIndex
+        var high = spans.endIndex
         while low < high {
             let middle = (low + high) / 2
             if spans[middle].start <= key { low = middle + 1 } else { high = middle }

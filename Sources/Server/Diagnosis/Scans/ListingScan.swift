@@ -31,7 +31,8 @@ package final class ListingScan: StoreScan {
         var row = KeyRow()
         // An overlong key is truncated, and shares a row with all keys that have the same beginning.
         if let prefix = grouping.prefix(of: shown) ?? (shown.count < key.count ? shown : nil) {
-            (row.key, row.isPrefix) = (KeyText.encode(prefix), true)
+            row.key = KeyText.encode(prefix)
+            row.isPrefix = true
             for span in unread.under(prefix).spans {
                 let size = source.size(span.start, span.queryEnd)
                 row.keys += size.keys
@@ -39,7 +40,9 @@ package final class ListingScan: StoreScan {
             }
             unread.drop(throughPrefix: prefix)
         } else {
-            (row.key, row.keys, row.bytes) = (KeyText.encode(key), 1, source.size(key).rowBytes)
+            row.key = KeyText.encode(key)
+            row.keys = 1
+            row.bytes = source.size(key).rowBytes
             unread.drop(through: key)
         }
         listing.rows.append(row)

@@ -53,7 +53,10 @@ package struct ScannedStore {
         _ key: Bytes, _ end: Bytes, limit: Int, revision: Int64, keysOnly: Bool, _ body: (KeyValueView) -> Void
     ) throws(StoreError) {
         let slice = try RangeQuery.with(key: key, end: end) { (query) throws(StoreError) -> Bytes in
-            (query.limit, query.revision, query.keysOnly) = (Int64(limit), revision, keysOnly)
+            query.limit = Int64(limit)
+            query.revision = revision
+            query.keysOnly = keysOnly
+
             var plan = try reader.plan(query)
             let count = plan.prepareSlice(maxBytes: Self.stepBytes)
             guard count > 0 else { return Bytes() }

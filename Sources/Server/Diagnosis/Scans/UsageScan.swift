@@ -42,7 +42,8 @@ package final class UsageScan: StoreScan {
     package func step(_ source: ScannedStore) throws(StoreError) -> (any Report)? {
         if var walk = history.take() {
             if try walk.step(source, count) { history = walk }
-            (report.historyAfter, report.isHistoryComplete) = (Int(walk.floor), walk.isComplete)
+            report.historyAfter = Int(walk.floor)
+            report.isHistoryComplete = walk.isComplete
         } else if let span = unread.spans.first {
             let rows = try source.rows(span.start, span.queryEnd, limit: ScannedStore.stepRows)
             for row in rows { count(row, bytes: source.size(row.key).rowBytes) }
@@ -111,9 +112,9 @@ package final class UsageScan: StoreScan {
 
         for (key, bytes) in largest {
             var row = KeyRow()
-            (row.key, row.keys, row.bytes) = (
-                KeyText.encode(Bytes(Array(key.array.prefix(KeyRow.keyBytesMax)))), 1, bytes
-            )
+            row.key = KeyText.encode(Bytes(Array(key.array.prefix(KeyRow.keyBytesMax))))
+            row.keys = 1
+            row.bytes = bytes
             report.largest.append(row)
         }
         return report

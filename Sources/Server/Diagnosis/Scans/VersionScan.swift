@@ -43,10 +43,10 @@ package final class VersionScan: StoreScan {
 
     private func searchDeletion(_ walk: HistoryWalk, _ source: ScannedStore) throws(StoreError) -> KeyHistory? {
         var walk = walk
-        let goesOn = try walk.step(source) { revision, event in
+        let hasMore = try walk.step(source) { revision, event in
             if event.isDelete, event.withKey({ Bytes(copying: $0) }) == key { deletion = revision }
         }
-        guard goesOn else {
+        guard hasMore else {
             history.next = walk.isComplete ? nil : Int(walk.floor)
             return history
         }
