@@ -10,20 +10,20 @@ extension RPCCall {
     private static let measuringTime = TimeAmount.milliseconds(2)
 
     /// Ends a unary call with a response whose rows are still to be read.
-    func reply(_ answer: ResponseReading, _ pinned: PinnedResponses, _ work: LongWork, _ reads: LoopReads) {
+    func reply(_ reading: ResponseReading, _ pinned: PinnedResponses, _ work: LongWork, _ reads: LoopReads) {
         let end = NIODeadline.now() + Self.measuringTime
         do throws(StoreError) {
-            while try answer.measureNext() {
+            while try reading.measureNext() {
                 guard NIODeadline.now() > end else { continue }
                 guard isLive else { return }
-                return work.add { [self] in reply(answer, pinned, work, reads) }
+                return work.add { [self] in reply(reading, pinned, work, reads) }
             }
         } catch {
-            return answer.unblock(after: error, reads, for: self) { [self] in reply(answer, pinned, work, reads) }
+            return reading.unblock(after: error, reads, for: self) { [self] in reply(reading, pinned, work, reads) }
         }
 
-        if answer.length > KVService.wholeBytesMax { pinned.add(self, revision: 0, length: answer.length) }
-        ResponseBody(for: self, length: answer.length, reads: reads, rest: .reading(answer)).send()
+        if reading.length > KVService.wholeBytesMax { pinned.add(self, revision: 0, length: reading.length) }
+        ResponseBody(for: self, length: reading.length, reads: reads, rest: .reading(reading)).send()
     }
 }
 
@@ -49,6 +49,9 @@ extension ResponseReading {
 
 /// A response that is produced in slices, as the disk delivers the rows and the client reads them. Only one slice of a
 /// large response is in memory at a time.
+///
+/// A response is a sequence of steps (`ResponseStep`): encoded fields, followed by the rows of a plan. The body waits
+/// whenever a reader thread must make a plan or read records. Owner: the event loop.
 final class ResponseBody: SlicedBody {
     /// The steps that follow the current one.
     enum Rest {
@@ -57,24 +60,34 @@ final class ResponseBody: SlicedBody {
         case reading(ResponseReading)
     }
 
+    /// What the body does once the staged bytes are taken. The state owns the plan, which pins the rows' revision.
+    private enum State: ~Copyable {
+        /// The current step has no more rows. The next step comes from `rest`.
+        case betweenSteps
+        /// A reader thread makes the plan of the next step.
+        case waitingForPlan
+        case writingRows(RangePlan)
+        /// A reader thread reads the records of the plan's prepared slice.
+        case waitingForRecords(RangePlan)
+        case cancelled
+    }
+
     private static let sliceBytes = 64 << 10
 
     private let call: RPCCall
     private let reads: LoopReads
     private let length: Int
-    private var plan: RangePlan?
+    private var state = State.betweenSteps
     /// Bytes that were produced and not taken yet: fields, or a slice that was larger than the room for it.
     private var staged = ByteBuffer()
     private var rest: Rest
     /// Bytes of the response that have not been taken yet.
-    private var left: Int
+    private var bytesLeft: Int
     private let planBytes: Int
-    /// True while another thread reads for this response.
-    private var isWaiting = false
-    private var hasWaited = false
+    /// The smallest limit for a slice. It is 0 until the response needs the disk.
+    private var sliceBytesMin = 0
     /// The size of the records that the disk has delivered for the prepared slice.
     private var fetchedBytes = 0
-    private var isCancelled = false
     /// The part of a small response that is complete.
     private var collected = ByteBuffer()
 
@@ -89,7 +102,7 @@ final class ResponseBody: SlicedBody {
         self.call = call
         self.reads = reads
         self.length = length
-        left = length
+        bytesLeft = length
         self.planBytes = planBytes
         self.rest = rest
         if let first { take(first) }
@@ -103,7 +116,11 @@ final class ResponseBody: SlicedBody {
         var buffer = exchange(&collected, with: ByteBuffer())
         buffer.reserveCapacity(length)
         let hasMore = next(maxBytes: length, into: &buffer)
-        guard !hasMore else { return collected = buffer }
+        if hasMore {
+            // The body waits for a reader thread, and `resume` calls this function again.
+            collected = buffer
+            return
+        }
 
         invariant(buffer.readableBytes == length, "a response is shorter than planned")
         call.reply(size: length) { target in buffer.withUnsafeReadableBytes { target.copyMemory(from: $0) } }
@@ -120,14 +137,25 @@ final class ResponseBody: SlicedBody {
     /// The memory that the response holds. It includes the whole of a row that is larger than a slice.
     var heldBytes: Int { planBytes + staged.capacity + fetchedBytes }
 
-    private func take(_ step: consuming ResponseStep) {
-        staged.writeBytes(step.fields)
-        plan = step.plan.take()
+    private var isWaiting: Bool {
+        switch state {
+        case .waitingForPlan: return true
+        case .waitingForRecords: return true
+        default: return false
+        }
+    }
+
+    private var isCancelled: Bool {
+        switch state {
+        case .cancelled: return true
+        default: return false
+        }
     }
 
     func next(maxBytes: Int, into buffer: inout ByteBuffer) -> Bool {
-        var room = min(maxBytes, left)
-        left -= room
+        var room = min(maxBytes, bytesLeft)
+        bytesLeft -= room
+
         while room > 0, !isWaiting {
             if staged.readableBytes > 0, let part = staged.readSlice(length: min(room, staged.readableBytes)) {
                 buffer.writeImmutableBuffer(part)
@@ -136,16 +164,25 @@ final class ResponseBody: SlicedBody {
             }
 
             if staged.capacity > Self.sliceBytes { staged = ByteBuffer() } else { staged.clear() }
-            if plan != nil {
-                writeRows(into: &buffer, &room)
+            guard !isCancelled else { return false }
+
+            if let plan = takePlan() {
+                state = writeRows(of: plan, into: &buffer, &room)
             } else if !takeNextStep() {
                 return false
             }
         }
 
-        left += room
-        return left > 0
+        bytesLeft += room
+        return bytesLeft > 0
     }
+
+    func cancelled() {
+        state = .cancelled
+        rest = .nothing
+    }
+
+    // MARK: Steps
 
     /// Takes the next step, or begins to wait for its plan. Returns false after the last step.
     private func takeNextStep() -> Bool {
@@ -154,67 +191,97 @@ final class ResponseBody: SlicedBody {
         case .fields(let fields):
             staged.writeBytes(fields)
             rest = .nothing
-        case .reading(let answer):
+        case .reading(let reading):
             do throws(StoreError) {
-                guard let step = try answer.nextStep() else { return false }
+                guard let step = try reading.nextStep() else { return false }
                 take(step)
             } catch {
-                isWaiting = true
-                answer.unblock(after: error, reads, for: call) { [self] in resume() }
+                state = .waitingForPlan
+                reading.unblock(after: error, reads, for: call) { [self] in
+                    if !isCancelled { state = .betweenSteps }
+                    resume()
+                }
             }
         }
         return true
     }
 
-    /// Produces the next rows, or begins to wait for their records. Writes them into `buffer` if they fit, otherwise
-    /// into `staged`. Drops the plan after the last rows.
-    private func writeRows(into buffer: inout ByteBuffer, _ room: inout Int) {
-        // Each slice from the disk costs two wake-ups, so those are not cut to the room that happens to be left.
-        let size = plan!.prepareSlice(maxBytes: hasWaited ? Self.sliceBytes : min(room, Self.sliceBytes))
-        if size == 0 {
-            plan = nil
-        } else if let missing = plan!.missingRecords() {
-            fetch(missing)
-        } else if size <= room {
-            write(size, into: &buffer)
-            room -= size
-        } else {
-            write(size, into: &staged)
+    private func take(_ step: consuming ResponseStep) {
+        staged.writeBytes(step.fields)
+        if let plan = step.plan.take() { state = .writingRows(plan) }
+    }
+
+    /// Moves the plan out of the state, because the payload of an enum cannot be changed in place. The state is then
+    /// `betweenSteps`.
+    private func takePlan() -> RangePlan? {
+        let previous = exchange(&state, with: .betweenSteps)
+        switch consume previous {
+        case .writingRows(let plan): return plan
+        case .waitingForRecords(let plan): return plan
+        case .betweenSteps: return nil
+        case .waitingForPlan: return nil
+        case .cancelled: return nil
         }
     }
 
+    // MARK: Rows
+
+    /// Produces the next rows, or begins to wait for their records. Writes them into `buffer` if they fit, otherwise
+    /// into `staged`. Returns the next state.
+    private func writeRows(of plan: consuming RangePlan, into buffer: inout ByteBuffer, _ room: inout Int) -> State {
+        let size = plan.prepareSlice(maxBytes: max(sliceBytesMin, min(room, Self.sliceBytes)))
+        if size == 0 { return .betweenSteps }
+
+        if let missing = plan.missingRecords() {
+            fetch(missing)
+            return .waitingForRecords(plan)
+        }
+
+        if size <= room {
+            writeSlice(of: &plan, size: size, into: &buffer)
+            room -= size
+        } else {
+            writeSlice(of: &plan, size: size, into: &staged)
+        }
+        return .writingRows(plan)
+    }
+
+    private func writeSlice(of plan: inout RangePlan, size: Int, into buffer: inout ByteBuffer) {
+        fetchedBytes = 0
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { target in
+            do throws(StoreError) {
+                try plan.writeSlice(into: UnsafeMutableRawBufferPointer(rebasing: target[..<size]))
+            } catch { reads.failStop.reading(error) }
+            return size
+        }
+    }
+
+    /// Asks a reader thread for records. The result never arrives before this function has returned.
     private func fetch(_ missing: MissingRecords) {
-        (isWaiting, hasWaited) = (true, true)
+        // Each slice from the disk costs two wake-ups, so later slices are not cut to the room that happens to be left.
+        sliceBytesMin = Self.sliceBytes
+
         reads.fetch(missing, while: { [self] in !isCancelled && call.isLive }) { [self] result in
             switch result {
             case .failure(let error): call.fail(RPCStatus(error))
             case .success(let records):
-                plan!.supply(records)
+                supply(records)
                 fetchedBytes = missing.bytes
                 resume()
             }
         }
     }
 
+    private func supply(_ records: [Bytes]) {
+        guard var plan = takePlan() else { invariantFailed("records arrived for a response without a plan") }
+        plan.supply(records)
+        state = .writingRows(plan)
+    }
+
+    /// Continues the response after a wait.
     private func resume() {
-        isWaiting = false
         guard length > KVService.wholeBytesMax else { return send() }
         call.keptBytes = heldBytes
         call.bodyReady()
-    }
-
-    private func write(_ size: Int, into buffer: inout ByteBuffer) {
-        fetchedBytes = 0
-        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { target in
-            do throws(StoreError) {
-                try plan!.writeSlice(into: UnsafeMutableRawBufferPointer(rebasing: target[..<size]))
-            } catch { reads.failStop.reading(error) }
-            return size
-        }
-    }
-
-    func cancelled() {
-        plan = nil
-        (rest, isCancelled) = (.nothing, true)
     }
 }
