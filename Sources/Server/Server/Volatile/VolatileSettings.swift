@@ -1,5 +1,4 @@
 import MartletTransport
-import MartletWriteAheadLog
 
 /// The settings of a volatile store: an ordinary member whose files are on a file system in memory. It holds only data
 /// that is worthless after a reboot, such as the Leases of a single API server. `VolatileStart` prepares its directory.
@@ -31,15 +30,6 @@ struct VolatileSettings: Sendable {
 extension ServerConfiguration {
     /// With the log and the process, this quota keeps a volatile store below 30 MB. It holds thousands of Leases.
     private static let volatileQuotaBytes: Int64 = 4 << 20
-
-    /// The sizes of the log. A volatile store has no followers to keep entries for.
-    var logOptions: WALOptions {
-        guard volatile.durableURL == nil else { return WALOptions(segmentBytes: 512 << 10, retainedBytes: 0) }
-        var options = WALOptions()
-        // Most writes of an idle control plane are smaller.
-        options.paddedBytesMax = 768
-        return options
-    }
 
     /// Fills in the settings of a volatile store, and refuses those that would let another machine reach it.
     ///
