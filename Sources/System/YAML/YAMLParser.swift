@@ -118,7 +118,9 @@ final class YAMLParser {
     }
 
     private func countRepetition(of tree: Tree, at position: YAMLNode.Position) throws(YAMLNode.SyntaxError) {
-        repeated = (repeated.nodes + tree.nodes, repeated.bytes + tree.bytes)
+        repeated.nodes += tree.nodes
+        repeated.bytes += tree.bytes
+
         if repeated.nodes > Self.nodesMax { throw .init(position: position, message: Self.tooManyFields) }
         if repeated.bytes > Self.repeatedBytesMax {
             throw .init(position: position, message: "aliases repeat more than \(Self.repeatedBytesMax >> 20) MiB")

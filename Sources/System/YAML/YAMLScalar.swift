@@ -68,7 +68,8 @@ package enum YAMLScalar: Sendable, Equatable {
 
     /// Formats a float as Go does: with the fewest digits, and with an exponent from a million on.
     private static func name(of value: Float) -> String {
-        guard value.isFinite else { return value.isNaN ? ".nan" : value < 0 ? "-.inf" : ".inf" }
+        if value.isNaN { return ".nan" }
+        if value.isInfinite { return value < 0 ? "-.inf" : ".inf" }
 
         let text = "\(value)"
         guard !text.contains("e") else { return text }

@@ -42,9 +42,11 @@ extension ServerConfiguration {
     /// The TCP URLs at which a caller can reach the keys without a certificate or a password. Users protect only the
     /// client URLs, because peers do not log in.
     func openURLs(hasUsers: Bool) -> [String] {
-        let clientURLs = hasUsers ? [] : listenClientURLs + (servesJSON ? listenClientHTTPURLs : [])
-        let ofClients = clientURLs.filter { !$0.isSecure || trustedCAFile.isEmpty }
-        let ofPeers = listenPeerURLs.filter { !$0.isSecure || peerTLS.trustedCAFile.isEmpty }
-        return (ofClients + ofPeers).filter { $0.host != nil }.map(\.description)
+        let gatewayURLs = servesJSON ? listenClientHTTPURLs : []
+        let clientURLs = hasUsers ? [] : listenClientURLs + gatewayURLs
+
+        let openClientURLs = clientURLs.filter { !$0.isSecure || trustedCAFile.isEmpty }
+        let openPeerURLs = listenPeerURLs.filter { !$0.isSecure || peerTLS.trustedCAFile.isEmpty }
+        return (openClientURLs + openPeerURLs).filter { $0.host != nil }.map(\.description)
     }
 }

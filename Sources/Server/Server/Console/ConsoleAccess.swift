@@ -35,7 +35,8 @@ extension Viewer {
     fileprivate init(
         _ request: HTTPRequest, _ authorization: Authorization, _ applied: AppliedStatus
     ) throws(RequestError) {
-        var (name, scope) = ("", KeyScope?.none)
+        var name = ""
+        var scope: KeyScope?
         if authorization.isEnabled {
             let caller = try authorization.caller(of: request)
             var authorizer = Authorizer(authorization.table)

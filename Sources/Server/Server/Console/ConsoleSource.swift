@@ -65,9 +65,11 @@ final class ConsoleSource: MonitoredMember {
 
     private func report() -> MemberReport {
         var report = MemberReport()
-        (report.version, report.flags) = (ProductVersion.product, flags)
+        report.version = ProductVersion.product
+        report.flags = flags
         report.peerPortGap = peerPortGap?.rawValue ?? ""
-        (report.time, report.startTime) = (wallTime, startTime)
+        report.time = wallTime
+        report.startTime = startTime
         report.uptimeSeconds = Double((NIODeadline.now() - start).nanoseconds) / 1e9
 
         let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
@@ -85,7 +87,8 @@ final class ConsoleSource: MonitoredMember {
         report.store = StoreReport(stateMachine.store, quotaBytes: quotaBytes)
         report.store.compactionTime = Double(metrics.lastCompactionSeconds.load(ordering: .relaxed))
         let leases = stateMachine.lessor.counters
-        (report.store.leases, report.store.leasedKeys) = (leases.leases, leases.attachedKeys)
+        report.store.leases = leases.leases
+        report.store.leasedKeys = leases.attachedKeys
 
         report.disk.isFull = status.disks.isFull
         let busySince = status.disks.logBusySince.load(ordering: .relaxed)
@@ -117,8 +120,10 @@ final class ConsoleSource: MonitoredMember {
             guard var figures = client.activity?.take() else { return [] }
 
             let watches = client.watches.counters
-            (figures.watchers, figures.slowWatchers) = (watches.watchers, watches.slowWatchers)
-            (figures.pendingRevisions, figures.eventsSent) = (Int(watches.pendingRevisions), Int(watches.eventsSent))
+            figures.watchers = watches.watchers
+            figures.slowWatchers = watches.slowWatchers
+            figures.pendingRevisions = Int(watches.pendingRevisions)
+            figures.eventsSent = Int(watches.eventsSent)
             figures.noteLateReaders(client.pinned.lateReaders)
             return [figures]
         }
@@ -146,7 +151,8 @@ final class ConsoleSource: MonitoredMember {
             var member = ObservedMember(
                 id: $0.id.description, name: $0.name, isLearner: $0.isLearner, peerURLs: $0.peerURLs,
                 clientURLs: $0.clientURLs)
-            (member.isStoreOnly, member.isContainer) = ($0.isStoreOnly, $0.role == .storeOnlyContainer)
+            member.isStoreOnly = $0.isStoreOnly
+            member.isContainer = $0.role == .storeOnlyContainer
             return member
         }
 

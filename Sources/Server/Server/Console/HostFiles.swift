@@ -11,7 +11,7 @@ import Synchronization
 final class HostFiles: Sendable {
     private static let ageMax = TimeAmount.seconds(2)
     /// The time that a report waits for the maintenance thread. After that, the report uses the old figures.
-    private static let patience = TimeAmount.milliseconds(300)
+    private static let readTimeout = TimeAmount.milliseconds(300)
 
     private struct State {
         var certificates: [CertificateReport] = []
@@ -26,7 +26,9 @@ final class HostFiles: Sendable {
     private let state = Mutex(State())
 
     init(_ configuration: ServerConfiguration, maintenance: Mailbox<MaintenanceJob>) {
-        let (peer, directory) = (configuration.peerTLS, configuration.effectiveDataDirectory)
+        let peer = configuration.peerTLS
+        let directory = configuration.effectiveDataDirectory
+
         var files = [
             ("cert-file", configuration.certificateFile), ("trusted-ca-file", configuration.trustedCAFile),
             ("peer-cert-file", peer.certificateFile), ("peer-client-cert-file", peer.clientCertificateFile),
@@ -58,7 +60,7 @@ final class HostFiles: Sendable {
         guard isDue else { return loop.makeSucceededVoidFuture() }
 
         let done = loop.makePromise(of: Void.self)
-        loop.scheduleTask(in: Self.patience) {}.futureResult.whenComplete { _ in done.succeed() }
+        loop.scheduleTask(in: Self.readTimeout) {}.futureResult.whenComplete { _ in done.succeed() }
 
         let job = MaintenanceJob { [self] _ in
             read()

@@ -28,7 +28,7 @@ struct Gateway {
 
     func respond(to request: HTTPRequest, at path: String, _ reply: HTTPReply) {
         guard let method = MartletWire.RPCMethod(gatewayPath: path), let types = method.messageTypes,
-            let called = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) })
+            let resolved = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) })
         else { return reply.send(GatewayError.response(RPCStatus(.notFound, "Not Found"))) }
 
         let isWebSocket = request.asksForWebSocket
@@ -36,17 +36,17 @@ struct Gateway {
             return reply.send(GatewayError.response(RPCStatus(.unimplemented, "Method Not Allowed")))
         }
 
-        let answer = GatewayResponse(reply, type: types.response, isStream: called.kind != .unary)
+        let response = GatewayResponse(reply, type: types.response, isStream: resolved.kind != .unary)
         let call = LocalCall(
-            called, to: dispatcher, eventLoop: reply.eventLoop, metadata: Self.metadata(request), connection: nil
-        ) { answer.advance() }
+            resolved, to: dispatcher, eventLoop: reply.eventLoop, metadata: Self.metadata(request), connection: nil
+        ) { response.advance() }
         do throws(RPCStatus) {
             try call.serve(reply, from: request.connection, timeout: request.header("grpc-timeout"))
         } catch { return reply.send(GatewayError.response(error)) }
 
         func begin() {
             let input = reply.input ?? HTTPInput(whole: request.body)
-            answer.begin(call, GatewayRequests(input, type: types.request, endsAtJunk: !isWebSocket))
+            response.begin(call, GatewayRequests(input, type: types.request, endsAtJunk: !isWebSocket))
         }
 
         guard isWebSocket else { return begin() }
@@ -63,8 +63,9 @@ struct Gateway {
         }
 
         guard request.asksForWebSocket else { return metadata }
-        let words = subprotocols(request)
-        let offered = words.count == 2 && words[0] == tokenSubprotocol ? words[1] : nil
+        let offers = subprotocols(request)
+        let offersToken = offers.count == 2 && offers[0] == tokenSubprotocol
+        let offered = offersToken ? offers[1] : nil
         if let token = offered ?? request.cookie(tokenCookie) { metadata.append(("authorization", token)) }
         return metadata
     }

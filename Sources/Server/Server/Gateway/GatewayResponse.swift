@@ -18,12 +18,12 @@ final class GatewayResponse: HTTPResponseProducer {
     private var call: LocalCall?
     private var requests: GatewayRequests?
     /// True if the call has begun. It begins with the first message, or with the end of the request.
-    private var hasBegun = false
+    private var hasCallBegun = false
     /// The writer of the current message.
     private var writer: JSONMessageWriter?
     /// JSON that has not been handed to the reply.
     private var text: [UInt8] = []
-    private var hasStarted = false
+    private var hasSentHeaders = false
 
     init(_ reply: HTTPReply, type: APISchema.MessageType, isStream: Bool) {
         self.reply = reply
@@ -32,7 +32,9 @@ final class GatewayResponse: HTTPResponseProducer {
     }
 
     func begin(_ call: LocalCall, _ requests: GatewayRequests) {
-        (self.call, self.requests) = (call, requests)
+        self.call = call
+        self.requests = requests
+
         requests.input.onArrival = { [weak self] in self?.readRequests() }
         reply.follow(with: self)
         readRequests()
@@ -46,12 +48,12 @@ final class GatewayResponse: HTTPResponseProducer {
             return end(RPCStatus(.resourceExhausted, "request body too large"))
         }
 
-        guard !hasBegun else { return call.deliver() }
+        guard !hasCallBegun else { return call.deliver() }
         var first: Bytes?
         do throws(RPCStatus) { first = try requests.next() } catch { return end(error) }
         guard first != nil || !requests.isOpen else { return }
 
-        hasBegun = true
+        hasCallBegun = true
         call.begin { [unowned call] () throws(RPCStatus) -> Bytes? in
             if let message = first.take() { return message }
             defer { call.isRequestOpen = requests.isOpen }
@@ -87,7 +89,8 @@ final class GatewayResponse: HTTPResponseProducer {
         }
 
         // The last part of a unary response waits for the call's status. A small response then gets a Content-Length.
-        if isStream ? isLast : !isLast { send() }
+        let sendsNow = isStream ? isLast : !isLast
+        if sendsNow { send() }
     }
 
     /// Sends the buffered JSON to the client.
@@ -95,8 +98,8 @@ final class GatewayResponse: HTTPResponseProducer {
         let body = ByteBuffer(bytes: text)
         text.removeAll(keepingCapacity: true)
 
-        if hasStarted { return reply.write(body) }
-        hasStarted = true
+        if hasSentHeaders { return reply.write(body) }
+        hasSentHeaders = true
         reply.start(HTTPResponse(status: 200, headers: Self.headers, body: body))
     }
 
@@ -104,13 +107,13 @@ final class GatewayResponse: HTTPResponseProducer {
         call = nil
         requests.take()?.input.onArrival = nil
 
-        if !hasStarted, !status.isOK {
+        if !hasSentHeaders, !status.isOK {
             // A stream that fails before its first message gets an HTTP error status and one error line.
             var response = GatewayError.response(status)
             if isStream { response.body = ByteBuffer(string: GatewayError.line(status)) }
             return reply.send(response)
         }
-        if !hasStarted, !isStream {
+        if !hasSentHeaders, !isStream {
             return reply.send(HTTPResponse(status: 200, headers: Self.headers, body: ByteBuffer(bytes: text)))
         }
 
@@ -130,6 +133,6 @@ final class GatewayResponse: HTTPResponseProducer {
     }
 
     func shuttingDown() {
-        if hasBegun { call?.shutDown() } else if call != nil { end(RPCStatus(.stopped)) }
+        if hasCallBegun { call?.shutDown() } else if call != nil { end(RPCStatus(.stopped)) }
     }
 }

@@ -120,14 +120,14 @@ final class HTTPEndpoints: HTTPResponder {
 
         let excluded = query.values("exclude")
         // An alarm about another member's data or disk does not count, because this member can still serve.
-        let counting = alarms.current.filter { alarm in
+        let relevantAlarms = alarms.current.filter { alarm in
             switch alarm.kind {
             case .noSpace: true
             case .corrupt: applied.isCorrupt.load(ordering: .relaxed)
             case .diskFull: alarm.member == member
             }
         }
-        if let alarm = counting.first(where: { !excluded.contains($0.kind.name) }) {
+        if let alarm = relevantAlarms.first(where: { !excluded.contains($0.kind.name) }) {
             return sendHealth("ALARM \(alarm.kind.name)", reply)
         }
 
@@ -166,7 +166,7 @@ final class HTTPEndpoints: HTTPResponder {
         names.removeAll { excluded.contains($0) }
 
         let isUnready = applied.isJoining && kind == "readyz"
-        let needsRound = names.contains("linearizable_read") && !isUnready
+        let needsReadIndex = names.contains("linearizable_read") && !isUnready
 
         let finish: (RequestError?) -> Void = { [self] error in
             var lines = ""
@@ -176,7 +176,7 @@ final class HTTPEndpoints: HTTPResponder {
 
             // A linearizable read succeeds on heartbeats alone, even if no entry reaches a majority. Stalled
             // replication therefore counts as a part of `linearizable_read`, and is excluded with it.
-            if needsRound, only == nil, raft.isCommitStalled.load(ordering: .relaxed) {
+            if needsReadIndex, only == nil, raft.isCommitStalled.load(ordering: .relaxed) {
                 failed = true
                 lines += "[-]replication failed: \(RaftStatus.commitStallText)\n"
             }
@@ -192,15 +192,15 @@ final class HTTPEndpoints: HTTPResponder {
             // would prevent the compactions that free space.
             if kind == "readyz", only == nil, disks.isFull { notice = ProbeCheck.diskFull }
 
-            let verdict = only.map { "\(kind)/\($0)" } ?? kind
+            let probeName = only.map { "\(kind)/\($0)" } ?? kind
             if failed {
-                reply.send(HTTPResponse(status: 503, text: lines + "\(verdict) check failed\n"))
+                reply.send(HTTPResponse(status: 503, text: lines + "\(probeName) check failed\n"))
             } else {
                 reply.send(HTTPResponse(status: 200, text: notice + (query.has("verbose") ? lines + "ok\n" : "ok\n")))
             }
         }
 
-        if needsRound { requests.linearize(then: finish) } else { finish(nil) }
+        if needsReadIndex { requests.linearize(then: finish) } else { finish(nil) }
     }
 }
 

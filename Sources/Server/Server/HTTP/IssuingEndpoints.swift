@@ -72,9 +72,10 @@ struct IssuingEndpoints {
     }
 
     private func certificate(seconds: Int64, name: String, key: String) throws(TLSError) -> HTTPResponse {
-        guard (1...64).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "%")),
-            name != MemberPKI.administrator, let key = Base64.url.decode(key.utf8), !key.isEmpty
-        else {
+        let isValidName =
+            (1...64).contains(name.utf8.count) && !name.utf8.contains(UInt8(ascii: "%"))
+            && name != MemberPKI.administrator
+        guard isValidName, let key = Base64.url.decode(key.utf8), !key.isEmpty else {
             return Self.refusal(400, "a certificate needs a public key, and a name that is not the administrator's")
         }
 

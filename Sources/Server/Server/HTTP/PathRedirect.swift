@@ -13,12 +13,18 @@ enum PathRedirect {
             if segment == ".." { _ = segments.popLast() } else { segments.append(segment) }
         }
 
-        let clean =
-            "/" + segments.joined(separator: "/") + (request.path.hasSuffix("/") && !segments.isEmpty ? "/" : "")
+        let keepsTrailingSlash = request.path.hasSuffix("/") && !segments.isEmpty
+        let clean = "/" + segments.joined(separator: "/") + (keepsTrailingSlash ? "/" : "")
         guard clean != request.path else { return nil }
 
         // A browser reads `/\host` as the address of another site.
-        let location = clean.unicodeScalars.map { $0 == "\\" ? "%5C" : $0 == "\t" ? "%09" : "\($0)" }.joined()
+        let location = clean.unicodeScalars.map { scalar -> String in
+            switch scalar {
+            case "\\": "%5C"
+            case "\t": "%09"
+            default: "\(scalar)"
+            }
+        }.joined()
         let query = request.query.isEmpty ? "" : "?" + request.query
         return HTTPResponse(status: 307, headers: [("location", location + query)])
     }

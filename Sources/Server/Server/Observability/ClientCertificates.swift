@@ -27,7 +27,7 @@ final class ClientCertificates: MetricsSection {
         var seenAt: NIODeadline
     }
 
-    private let sights = Mutex<[Client: LastUse]>([:])
+    private let lastUses = Mutex<[Client: LastUse]>([:])
 
     /// Adds the observation of certificates to the security of a listener.
     func observing(_ security: PipelineSecurity) -> PipelineSecurity {
@@ -39,36 +39,36 @@ final class ClientCertificates: MetricsSection {
     }
 
     func opened(_ client: Client, end: Int64, now: NIODeadline = .now()) {
-        sights.withLock { sights in
-            sights[client] = LastUse(end: end, connections: (sights[client]?.connections ?? 0) + 1, seenAt: now)
-            guard sights.count > Self.clientsMax else { return }
+        lastUses.withLock { lastUses in
+            lastUses[client] = LastUse(end: end, connections: (lastUses[client]?.connections ?? 0) + 1, seenAt: now)
+            guard lastUses.count > Self.clientsMax else { return }
 
-            Self.forget(&sights, now: now)
-            if sights.count > Self.clientsMax, let last = sights.max(by: { $0.value.end < $1.value.end }) {
-                sights[last.key] = nil
+            Self.forget(&lastUses, now: now)
+            if lastUses.count > Self.clientsMax, let last = lastUses.max(by: { $0.value.end < $1.value.end }) {
+                lastUses[last.key] = nil
             }
         }
     }
 
     func closed(_ client: Client, now: NIODeadline = .now()) {
-        sights.withLock { sights in
-            guard let sight = sights[client] else { return }
-            sights[client] = LastUse(end: sight.end, connections: max(0, sight.connections - 1), seenAt: now)
+        lastUses.withLock { lastUses in
+            guard let lastUse = lastUses[client] else { return }
+            lastUses[client] = LastUse(end: lastUse.end, connections: max(0, lastUse.connections - 1), seenAt: now)
         }
     }
 
     /// The remembered clients, the earliest expiry first.
     func current(now: NIODeadline = .now()) -> [ClientCertificateReport] {
-        sights.withLock { sights in
-            Self.forget(&sights, now: now)
-            return sights.map {
+        lastUses.withLock { lastUses in
+            Self.forget(&lastUses, now: now)
+            return lastUses.map {
                 ClientCertificateReport(name: $0.name, address: $0.address, endTime: Int(max(0, $1.end)))
             }
         }.sorted { ($0.endTime, $0.name, $0.address) < ($1.endTime, $1.name, $1.address) }
     }
 
-    private static func forget(_ sights: inout [Client: LastUse], now: NIODeadline) {
-        sights = sights.filter { $1.connections > 0 || now < $1.seenAt + memory }
+    private static func forget(_ lastUses: inout [Client: LastUse], now: NIODeadline) {
+        lastUses = lastUses.filter { $1.connections > 0 || now < $1.seenAt + memory }
     }
 
     func add(to page: inout MetricsPage) {
@@ -81,7 +81,13 @@ final class ClientCertificates: MetricsSection {
     }
 
     private static func escaped(_ label: String) -> String {
-        label.unicodeScalars.map { $0 == "\n" ? "\\n" : $0 == "\"" || $0 == "\\" ? "\\\($0)" : "\($0)" }.joined()
+        label.unicodeScalars.map { scalar -> String in
+            switch scalar {
+            case "\n": "\\n"
+            case "\"", "\\": "\\\(scalar)"
+            default: "\(scalar)"
+            }
+        }.joined()
     }
 
     /// Records the client certificate of one connection. It comes after the TLS handler in the pipeline. Owner: the

@@ -78,8 +78,8 @@ struct PeerMetrics: MetricsSection {
         for peer in peers {
             let label = "To=\"\(peer.member)\""
             var sum: UInt64 = 0
-            for (place, bound) in PeerStatus.roundTripBounds.enumerated() {
-                sum += peer.roundTripCounts[place]
+            for (bucket, bound) in PeerStatus.roundTripBounds.enumerated() {
+                sum += peer.roundTripCounts[bucket]
                 page.plain("\(name)_bucket{\(label),le=\"\(bound)\"}", Double(sum))
             }
 

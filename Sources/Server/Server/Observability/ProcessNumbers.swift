@@ -19,7 +19,7 @@ struct ProcessNumbers: MetricsSection {
         numbers.virtualBytesMax = Double(addressSpace.rlim_cur)
 
         let pageBytes = sysconf(Int32(_SC_PAGESIZE))
-        let ticks = Double(sysconf(Int32(_SC_CLK_TCK)))
+        let ticksPerSecond = Double(sysconf(Int32(_SC_CLK_TCK)))
         let memory = text(of: "/proc/self/statm").split(separator: " ").compactMap { Int($0) }
         if memory.count > 1 {
             numbers.virtualBytes = memory[0] * pageBytes
@@ -33,8 +33,8 @@ struct ProcessNumbers: MetricsSection {
             if fields.count > 19, let user = Double(fields[11]), let system = Double(fields[12]),
                 let start = Double(fields[19])
             {
-                numbers.cpuSeconds = (user + system) / ticks
-                numbers.startSeconds = bootSeconds() + start / ticks
+                numbers.cpuSeconds = (user + system) / ticksPerSecond
+                numbers.startSeconds = bootSeconds() + start / ticksPerSecond
             }
         }
 
@@ -62,7 +62,8 @@ struct ProcessNumbers: MetricsSection {
         defer { close(descriptor) }
 
         // The files of /proc have no size, and one read may return only a part.
-        var (text, part) = ([UInt8](), [UInt8](repeating: 0, count: 16 << 10))
+        var text: [UInt8] = []
+        var part = [UInt8](repeating: 0, count: 16 << 10)
         while true {
             let count = read(descriptor, &part, part.count)
             if count == 0 { return String(decoding: text, as: UTF8.self) }

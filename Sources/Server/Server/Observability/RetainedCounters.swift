@@ -42,7 +42,8 @@ final class RetainedCounters: Sendable {
             if state.isAfterRestart {
                 let new = Self.counts(in: page)
                 state.offsets = Self.counts(in: state.lastPage).reduce(into: [:]) { offsets, old in
-                    if case let lost = old.value - (new[old.key] ?? 0), lost > 0 { offsets[old.key] = lost }
+                    let lost = old.value - (new[old.key] ?? 0)
+                    if lost > 0 { offsets[old.key] = lost }
                 }
                 state.isAfterRestart = false
             }
@@ -54,8 +55,8 @@ final class RetainedCounters: Sendable {
 
     private static func adding(_ offsets: [String: Double], to page: MetricsPage) -> MetricsPage {
         var page = page
-        for place in page.families.indices where page.families[place].onlyGrows {
-            page.families[place].samples = page.families[place].samples.map { ($0, $1 + (offsets[$0] ?? 0)) }
+        for index in page.families.indices where page.families[index].onlyGrows {
+            page.families[index].samples = page.families[index].samples.map { ($0, $1 + (offsets[$0] ?? 0)) }
         }
         return page
     }

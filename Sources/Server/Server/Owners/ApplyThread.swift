@@ -28,7 +28,7 @@ final class ApplyThread {
     private var outcomes: [[Applied]]
     private var reads: [[UInt64]]
     /// The newest revision that the loops were told of.
-    private var toldRevision: Int64
+    private var announcedRevision: Int64
     private var thread = OwnerThread()
     private var nextUpkeep: UInt64 = 0
 
@@ -53,7 +53,7 @@ final class ApplyThread {
 
         outcomes = Array(repeating: [], count: inboxes.loops.count)
         reads = Array(repeating: [], count: inboxes.loops.count)
-        toldRevision = stateMachine.store.currentRevision
+        announcedRevision = stateMachine.store.currentRevision
     }
 
     /// Returns when the inbox is closed and everything in it is applied.
@@ -130,9 +130,9 @@ final class ApplyThread {
     /// Delivers results, reads and the new revision to the event loops. Each loop gets one delivery.
     private func deliver() {
         let member = stateMachine.identity.memberID
-        for answer in actions.answers {
-            if let loop = RequestID.loop(of: answer.requestID, member: member), loop < outcomes.count {
-                outcomes[loop].append(answer)
+        for result in actions.answers {
+            if let loop = RequestID.loop(of: result.requestID, member: member), loop < outcomes.count {
+                outcomes[loop].append(result)
             }
         }
 
@@ -140,10 +140,11 @@ final class ApplyThread {
             if let loop = RequestID.loop(of: read, member: member), loop < reads.count { reads[loop].append(read) }
         }
 
-        let isNew = exchange(&toldRevision, with: store.currentRevision) != toldRevision
+        let previousRevision = exchange(&announcedRevision, with: store.currentRevision)
+        let hasNewRevision = previousRevision != announcedRevision
         for (index, inbox) in inboxes.loops.enumerated() {
-            guard !outcomes[index].isEmpty || !reads[index].isEmpty || isNew else { continue }
-            inbox.deliver(revision: isNew ? toldRevision : 0) { content in
+            guard !outcomes[index].isEmpty || !reads[index].isEmpty || hasNewRevision else { continue }
+            inbox.deliver(revision: hasNewRevision ? announcedRevision : 0) { content in
                 content.outcomes.append(contentsOf: outcomes[index])
                 content.reads.append(contentsOf: reads[index])
             }
@@ -161,7 +162,7 @@ final class ApplyThread {
 
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
-        if upkeep.wantsCommit || upkeep.wakesStore || FileAccessCheck.isStrict && actions.published != nil {
+        if upkeep.wantsCommit || upkeep.wakesStore || (FileAccessCheck.isStrict && actions.published != nil) {
             inboxes.backendSignal.raise()
         }
 

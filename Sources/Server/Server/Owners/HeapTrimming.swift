@@ -55,8 +55,8 @@ struct HeapTrimPacing {
             pause = outcome.isIdle ? Self.idlePause : Self.pauseMin
         }
 
-        let rest = max(outcome.checkNanoseconds * Self.checkShare, outcome.trimNanoseconds * Self.trimShare)
-        nextCheck = now + max(pause, rest)
+        let pauseForCost = max(outcome.checkNanoseconds * Self.checkShare, outcome.trimNanoseconds * Self.trimShare)
+        nextCheck = now + max(pause, pauseForCost)
     }
 }
 
@@ -71,7 +71,8 @@ struct Heap {
     /// Checks the memory of the process, and returns free memory to the system if there is enough of it.
     mutating func inspect(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
         defer { usedMicroseconds = Glibc.clock() }
-        guard Glibc.clock() - usedMicroseconds < Self.idleMicroseconds else { return Self.check(clock) }
+        let isIdle = Glibc.clock() - usedMicroseconds < Self.idleMicroseconds
+        guard isIdle else { return Self.check(clock) }
         return HeapTrimPacing.Outcome(checkNanoseconds: 0, isIdle: true)
     }
 

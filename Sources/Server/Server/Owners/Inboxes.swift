@@ -25,15 +25,15 @@ package final class Inboxes: Sendable {
     /// Enqueues a completion in the reserved part of the replica's inbox, so that client load cannot displace it. The
     /// event is dropped if the replica has stopped.
     package func tellReplica(_ event: ReplicaEvent, wakesOwner: Bool = true) {
-        let isTold = replica.push(event, wakesOwner: wakesOwner, bypassesLimit: true)
-        invariant(isTold || isStopping.load(ordering: .acquiring), "the replica's inbox overflowed")
+        let isQueued = replica.push(event, wakesOwner: wakesOwner, bypassesLimit: true)
+        invariant(isQueued || isStopping.load(ordering: .acquiring), "the replica's inbox overflowed")
     }
 
     /// Hands an item to the log or to the state machine. Raft's limits keep the number of items below the size of these
     /// inboxes.
     func hand<Item>(_ item: Item, to inbox: Mailbox<Item>, wakesOwner: Bool = true) {
-        let isHanded = inbox.push(item, wakesOwner: wakesOwner, bypassesLimit: true)
-        invariant(isHanded || isStopping.load(ordering: .relaxed), "an owner's inbox overflowed")
+        let isQueued = inbox.push(item, wakesOwner: wakesOwner, bypassesLimit: true)
+        invariant(isQueued || isStopping.load(ordering: .relaxed), "an owner's inbox overflowed")
     }
 
     /// Sets `LoopInbox.Content.hasMemberNews` for all event loops.

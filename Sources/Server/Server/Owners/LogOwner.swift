@@ -99,14 +99,14 @@ final class LogOwner {
         var items: [LogItem] = []
         while inboxes.log.takeAll(into: &items, waiting: turn.patienceNanoseconds) {
             write(items)
-            handOn()
+            deliverResults()
             maintainSegments()
-            handOn()
+            deliverResults()
         }
         close()
     }
 
-    private func handOn() {
+    private func deliverResults() {
         for event in actions.events { inboxes.tellReplica(event, wakesOwner: false) }
         if !actions.messages.isEmpty { peers.send(actions.messages) }
         if !actions.events.isEmpty { inboxes.replica.runTurnOrWake() }

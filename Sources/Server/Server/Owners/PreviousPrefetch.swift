@@ -43,14 +43,14 @@ final class PreviousPrefetch: Sendable {
             guard isCold else { return }
         }
 
-        let begins = queue.withLock { queue in
+        let needsJob = queue.withLock { queue in
             for entry in entries where queue.bytes < Self.waitingBytesMax {
                 queue.payloads.append(entry.payload)
                 queue.bytes += entry.payload.count + MemoryLayout<Entry>.size
             }
             return !exchange(&queue.isRunning, with: true)
         }
-        if begins { pool.submit([ReadJob(id: 0, inbox: nil) { [self] in drain(with: $0) }]) }
+        if needsJob { pool.submit([ReadJob(id: 0, inbox: nil) { [self] in drain(with: $0) }]) }
     }
 
     private func drain(with reader: StoreReader) {

@@ -57,7 +57,7 @@ final class ReaderPool: Sendable {
             state.jobs.append(contentsOf: jobs)
             return takeHelper(&state)
         }
-        call(helper)
+        activate(helper)
     }
 
     /// Drops the queued jobs, and delivers nothing from now on. Does not wait for a job that hangs.
@@ -80,7 +80,7 @@ final class ReaderPool: Sendable {
         return .new
     }
 
-    private func call(_ helper: Helper?) {
+    private func activate(_ helper: Helper?) {
         switch helper {
         case .sleeper(let signal): signal.raise()
         case .new: WorkerThread.start(name) { self.run() }.detach()
@@ -115,7 +115,7 @@ final class ReaderPool: Sendable {
             }
             guard isOpen else { return }
 
-            call(helper)
+            activate(helper)
             guard let job else {
                 signal.wait()
                 continue

@@ -77,7 +77,7 @@ final class ReplicaThread {
     /// Handles a batch of events. Returns the latest time for the next turn.
     private func takeTurn(_ events: [ReplicaEvent]) -> UInt64 {
         step(events)
-        while let answers = log.take(actions.logItems, hasPeers: turn.hasPeers) { step(answers) }
+        while let logEvents = log.take(actions.logItems, hasPeers: turn.hasPeers) { step(logEvents) }
         guard let patience = log.patienceNanoseconds else { return turn.wakeTime }
         return min(turn.wakeTime, clock.now() + patience)
     }
@@ -107,20 +107,20 @@ final class ReplicaThread {
     /// entries that are brief, and no guest applies one that may wait for the disk. Releasing a read never takes long.
     private func handToStateMachine() {
         let apply = inboxes.apply
-        let isGuest =
+        let appliesAsGuest =
             actions.committed.count <= Self.guestEntriesMax
             && actions.committed.allSatisfy { log.hasThread ? $0.isBrief : !$0.readsRecords }
 
         if !actions.committed.isEmpty {
-            inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest)
+            inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !appliesAsGuest)
         }
 
         for read in actions.reads {
             // Reads pile up while the apply thread waits for the disk.
-            let isQueued = apply.push(.read(context: read.context, index: read.index), wakesOwner: !isGuest)
+            let isQueued = apply.push(.read(context: read.context, index: read.index), wakesOwner: !appliesAsGuest)
             if !isQueued { refuse(read.context, .timeout) }
         }
-        if isGuest { apply.runTurnOrWake() }
+        if appliesAsGuest { apply.runTurnOrWake() }
     }
 
     private var view: ReplicaView {

@@ -146,7 +146,7 @@ final class StoredHashCheck: Sendable {
     }
 
     private func ask(_ body: Bytes, _ ownMarks: MemberHashes, took: TimeAmount = .zero) -> EventLoopFuture<Marks> {
-        let answers = peers.statuses().filter(\.isConnected).map(\.member).map { member in
+        let responses = peers.statuses().filter(\.isConnected).map(\.member).map { member in
             let promise = loop.makePromise(of: (MemberID, MemberHashes).self)
             peers.call(
                 to: member, method: PeerCallKind.storedHash(subject).number, body: body,
@@ -157,7 +157,7 @@ final class StoredHashCheck: Sendable {
             return promise.futureResult
         }
 
-        return EventLoopFuture.whenAllSucceed(answers, on: loop).map { [own] in
+        return EventLoopFuture.whenAllSucceed(responses, on: loop).map { [own] in
             Marks(uniqueKeysWithValues: $0 + [(own, ownMarks)])
         }
     }
@@ -187,7 +187,9 @@ final class StoredHashCheck: Sendable {
     // MARK: Results
 
     private func report(_ marks: Marks, to alarms: AlarmProposals) {
-        let (kind, field) = subject == .records ? ("store", "revision") : ("compaction", "compact-revision")
+        let kind = subject == .records ? "store" : "compaction"
+        let field = subject == .records ? "revision" : "compact-revision"
+
         let state = stateMachine.published.withLock { $0 }
         for suspect in comparison.withLock({ $0.suspects(among: marks.marks, copies: marks.copies, state: state) }) {
             logger.error(

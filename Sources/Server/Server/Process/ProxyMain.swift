@@ -36,7 +36,7 @@ enum ProxyMain {
         let servers =
             configuration.discovery.domain.isEmpty ? try listed(flags) : try await discovered(configuration, logger)
         for server in servers {
-            guard try await NIOThreadPool.singleton.runIfActive({ leads(server.url, to: own) }) else { continue }
+            guard try await NIOThreadPool.singleton.runIfActive({ loopsBack(server.url, to: own) }) else { continue }
             throw ConfigurationError(
                 "endpoint \(server.url) should not resolve to the gateway listen addr (\(flags.listenAddress))")
         }
@@ -101,7 +101,7 @@ enum ProxyMain {
     }
 
     /// True if connections to `server` would come back to the proxy. Blocks while names are looked up.
-    private static func leads(_ server: ServerURL, to own: ServerURL) -> Bool {
+    private static func loopsBack(_ server: ServerURL, to own: ServerURL) -> Bool {
         guard case .tcp(let host, let port) = server.address, case .tcp(let ownHost, port) = own.address else {
             return false
         }
@@ -110,9 +110,11 @@ enum ProxyMain {
             ((try? NameLookup.addresses(of: host, port: port)) ?? []).compactMap(\.ipAddress)
         }
 
-        let everywhere = ["", "0.0.0.0", "::"]
-        guard everywhere.contains(ownHost) else { return addresses(host).contains(where: addresses(ownHost).contains) }
-        let local = everywhere + ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }
+        let wildcardHosts = ["", "0.0.0.0", "::"]
+        guard wildcardHosts.contains(ownHost) else {
+            return addresses(host).contains(where: addresses(ownHost).contains)
+        }
+        let local = wildcardHosts + ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }
         return addresses(host).contains { $0.hasPrefix("127.") || local.contains($0) }
     }
 }

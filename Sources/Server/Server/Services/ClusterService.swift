@@ -63,17 +63,18 @@ final class ClusterService {
             return call.fail(RPCStatus(.failedPrecondition, "this cluster admits members by token: " + advice))
         }
 
-        let isOwnEnd = request == .memberRemove && (try? MemberRequest.naming(decoding: message))?.id == own.rawValue
+        let removesThisMember =
+            request == .memberRemove && (try? MemberRequest.naming(decoding: message))?.id == own.rawValue
         let body = Bytes(copying: message)
         if let error = membership.refusalWithoutLeader(request, body) { return call.fail(RPCStatus(error)) }
 
         leader.send(request, body) { [self] result in
             // The leader disconnects a removed member, which may then never get the response.
-            if isOwnEnd, case .failure = result, membership.isRemoved { return confirmOwnRemoval(call) }
+            if removesThisMember, case .failure = result, membership.isRemoved { return confirmOwnRemoval(call) }
 
             // The response waits until this member has applied the change, so that the client's next request sees it.
             // The leader has applied it already. A removed member does not wait.
-            guard case .success = result, !isOwnEnd, !isLeader else { return call.end(result) }
+            guard case .success = result, !removesThisMember, !isLeader else { return call.end(result) }
             requests.linearize { _ in call.end(result) }
         }
     }

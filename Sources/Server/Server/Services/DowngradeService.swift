@@ -26,15 +26,16 @@ struct DowngradeService {
 
         requests.linearize { error in
             if let error { return call.fail(RPCStatus(error)) }
-            let (current, running) = (version.current, version.downgradeTarget)
+            let current = version.current
+            let activeTarget = version.downgradeTarget
             if action == .cancel {
-                return running == nil ? reply(call, current) : change(call, from: current, target: nil)
+                return activeTarget == nil ? reply(call, current) : change(call, from: current, target: nil)
             }
 
-            guard target == current.previous || target == running else {
+            guard target == current.previous || target == activeTarget else {
                 return call.fail(RPCStatus(.invalidDowngradeTarget))
             }
-            guard running == nil else { return call.fail(RPCStatus(.downgradeInProgress)) }
+            guard activeTarget == nil else { return call.fail(RPCStatus(.downgradeInProgress)) }
             if action == .enable { change(call, from: current, target: target) } else { reply(call, current) }
         }
     }

@@ -39,7 +39,7 @@ final class HealthService {
     fileprivate func forget(_ watch: HealthWatch) { watches[ObjectIdentifier(watch)] = nil }
 
     /// Notifies open watches if the member's health has changed. Called several times a second.
-    func tick() { for watch in Array(watches.values) { watch.inspect() } }
+    func tick() { for watch in Array(watches.values) { watch.sendIfChanged() } }
 
     /// A joined member is healthy during elections too, because the other members have no leader either. etcd does the
     /// same.
@@ -77,8 +77,8 @@ final class HealthService {
 private final class HealthWatch: RPCStreamHandler {
     private let call: RPCCall
     private let service: HealthService
-    private var asked: Bytes?
-    private var told: UInt64?
+    private var request: Bytes?
+    private var sentStatus: UInt64?
 
     init(call: RPCCall, service: HealthService) {
         self.call = call
@@ -86,17 +86,17 @@ private final class HealthWatch: RPCStreamHandler {
     }
 
     func received(message: UnsafeRawBufferPointer) {
-        asked = Bytes(copying: message)
-        inspect()
+        request = Bytes(copying: message)
+        sendIfChanged()
     }
 
     /// Sends the status if it differs from the last one sent.
-    fileprivate func inspect() {
-        guard let asked, call.isLive else { return }
-        let status = asked.withUnsafeBytes { service.health(asked: $0) }
-        guard status != told else { return }
+    fileprivate func sendIfChanged() {
+        guard let request, call.isLive else { return }
+        let status = request.withUnsafeBytes { service.health(asked: $0) }
+        guard status != sentStatus else { return }
 
-        told = status
+        sentStatus = status
         service.send(call, of: status)
     }
 
@@ -104,7 +104,7 @@ private final class HealthWatch: RPCStreamHandler {
     func cancelled() { service.forget(self) }
 
     func shuttingDown() {
-        inspect()
+        sendIfChanged()
         service.forget(self)
         call.finish()
     }

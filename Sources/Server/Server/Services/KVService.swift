@@ -93,7 +93,9 @@ final class KVService {
     private func reply(_ call: RPCCall, _ plan: consuming RangePlan, isSorted: Bool) {
         let header = headers.make(revision: plan.headerRevision)
         let prefixSize = RangeResponseCodec.prefixSize(header: header)
-        let (rowBytes, more, count) = (plan.rowBytes, plan.more, plan.count)
+        let rowBytes = plan.rowBytes
+        let more = plan.more
+        let count = plan.count
         let size = prefixSize + rowBytes + RangeResponseCodec.trailerSize(more: more, count: count)
 
         let isSmall = size <= Self.wholeBytesMax

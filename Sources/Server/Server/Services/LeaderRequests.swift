@@ -19,7 +19,7 @@ final class LeaderRequests {
     private let own: MemberID
     private let raft: RaftStatus
     private let peers: PeerNetwork
-    private let answers: LeaderResponses
+    private let responses: LeaderResponses
     private let growth: GrowthGuard
     private let timeout: TimeAmount
 
@@ -35,7 +35,7 @@ final class LeaderRequests {
         self.own = own
         self.raft = raft
         self.peers = peers
-        self.answers = answers
+        self.responses = answers
         self.growth = growth
         self.timeout = timeout
     }
@@ -54,9 +54,9 @@ final class LeaderRequests {
         execute(step, call, body, nil, then: action)
     }
 
-    /// - Parameter answered: the error that the leader returned, if any.
+    /// - Parameter lastError: the error of the previous attempt, if any.
     private func execute(
-        _ step: LeaderCall.Step, _ call: LeaderCall, _ body: Bytes, _ answered: RPCStatus?,
+        _ step: LeaderCall.Step, _ call: LeaderCall, _ body: Bytes, _ lastError: RPCStatus?,
         then action: @escaping Completion
     ) {
         let settle: (Result<Bytes, PeerCallFailure>) -> Void = { [self] result in
@@ -70,7 +70,7 @@ final class LeaderRequests {
 
         switch step {
         case .answer:
-            answers.respond(call.request, body) { result in
+            responses.respond(call.request, body) { result in
                 settle(result.mapError { PeerCallFailure(status: RPCStatus($0), wasSent: true) })
             }
         case .ask(let member): ask(member, call, body, then: settle)
@@ -79,7 +79,7 @@ final class LeaderRequests {
                 attempt(call, body, then: action)
             }
         case .fail(let error): action(.failure(RPCStatus(error)))
-        case .failWithResponse: action(.failure(answered ?? RPCStatus(.notLeader)))
+        case .failWithResponse: action(.failure(lastError ?? RPCStatus(.notLeader)))
         }
     }
 
@@ -88,7 +88,8 @@ final class LeaderRequests {
         then settle: @escaping (Result<Bytes, PeerCallFailure>) -> Void
     ) {
         let attempt = Attempt(settle)
-        let (loop, bound) = (eventLoop, NIOLoopBound(attempt, eventLoop: eventLoop))
+        let loop = eventLoop
+        let bound = NIOLoopBound(attempt, eventLoop: eventLoop)
 
         let timeout = max(.uptimeNanoseconds(call.deadline) - .now(), .milliseconds(1))
         peers.call(to: member, method: PeerCallKind.leader(call.request).number, body: body, timeout: timeout) {
@@ -121,9 +122,9 @@ final class LeaderRequests {
         var isOver: Bool { action == nil }
 
         func end(_ result: Result<Bytes, PeerCallFailure>) {
-            let last = action
+            let completion = action
             action = nil
-            last?(result)
+            completion?(result)
         }
     }
 }
@@ -135,7 +136,7 @@ extension PeerCallFailure {
         if !wasSent { return .notSent }
         if status == RPCStatus(.notLeader) || status == RPCStatus(.noLeader) { return .notLeader }
 
-        let isOfConnection = status.code == .unavailable || status.code == .deadlineExceeded
-        return isOfConnection && !status.message.hasPrefix("etcdserver: ") ? .connectionLost : .refused
+        let hasConnectionErrorCode = status.code == .unavailable || status.code == .deadlineExceeded
+        return hasConnectionErrorCode && !status.message.hasPrefix("etcdserver: ") ? .connectionLost : .refused
     }
 }

@@ -91,7 +91,7 @@ private final class KeepAliveCall: RPCStreamHandler {
     private let headers: ResponseHeaders
     /// The IDs of the leases whose renewals have no response yet.
     private var waiting: [Int64] = []
-    private var isAsking = false
+    private var isRenewing = false
     private var isHalfClosed = false
 
     init(call: RPCCall, leader: LeaderRequests, permissions: LeasePermissions, headers: ResponseHeaders) {
@@ -111,7 +111,7 @@ private final class KeepAliveCall: RPCStreamHandler {
 
         waiting.append(request.id)
         if !hasRoom { call.pauseReceiving() }
-        ask()
+        renewWaiting()
     }
 
     /// True if the client may send more requests. False while too many wait, or while the client does not read the
@@ -124,13 +124,13 @@ private final class KeepAliveCall: RPCStreamHandler {
         if hasRoom, call.isReceivingPaused { call.resumeReceiving() }
     }
 
-    private func ask() {
-        guard !isAsking, !waiting.isEmpty, call.isLive else { return }
+    private func renewWaiting() {
+        guard !isRenewing, !waiting.isEmpty, call.isLive else { return }
 
-        isAsking = true
+        isRenewing = true
         let ids = waiting
         leader.send(.leaseRenew, LeaderRequest.pack(ids)) { [self] result in
-            isAsking = false
+            isRenewing = false
             guard call.isLive else { return }
             switch result {
             case .failure(let status): call.fail(status)
@@ -139,24 +139,26 @@ private final class KeepAliveCall: RPCStreamHandler {
         }
     }
 
-    private func respond(_ ids: [Int64], _ answers: [Int64]) {
-        var answered = 0
-        for (id, seconds) in zip(ids, answers) {
+    private func respond(_ ids: [Int64], _ timesToLive: [Int64]) {
+        var respondedCount = 0
+        for (id, seconds) in zip(ids, timesToLive) {
             if seconds == LeaderRequest.pendingRenewal { break }
-            answered += 1
+            respondedCount += 1
             let response = LeaseKeepAliveResponse(header: headers.current, id: id, timeToLiveSeconds: seconds)
             call.send(response.encoded().array)
         }
 
-        waiting.removeFirst(answered)
+        waiting.removeFirst(respondedCount)
         resumeIfPossible()
 
         if waiting.isEmpty {
             if isHalfClosed { call.finish() }
-        } else if answered == ids.count {
-            ask()
+        } else if respondedCount == ids.count {
+            renewWaiting()
         } else {
-            call.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(Self.retryMilliseconds)) { [self] in ask() }
+            call.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(Self.retryMilliseconds)) { [self] in
+                renewWaiting()
+            }
         }
     }
 

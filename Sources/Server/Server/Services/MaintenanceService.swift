@@ -82,10 +82,10 @@ final class MaintenanceService {
             return requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: message)
         }
 
-        let asked = alarms.current.filter { request.alarm == 0 || $0.kind.apiType == request.alarm }
+        let matching = alarms.current.filter { request.alarm == 0 || $0.kind.apiType == request.alarm }
         let response = AlarmResponse(
             header: headers.current,
-            alarms: asked.map { AlarmMember(memberID: $0.member.rawValue, alarm: $0.kind.apiType) })
+            alarms: matching.map { AlarmMember(memberID: $0.member.rawValue, alarm: $0.kind.apiType) })
         call.reply(response.encoded().array)
     }
 
@@ -97,7 +97,7 @@ final class MaintenanceService {
                 switch result {
                 // As in etcd, the response has no header.
                 case .done: call.reply([])
-                case .failed(let words): call.fail(RPCStatus(.internal, "etcdserver: defragment: \(words)"))
+                case .failed(let reason): call.fail(RPCStatus(.internal, "etcdserver: defragment: \(reason)"))
                 case nil: call.fail(RPCStatus(.stopped))
                 }
             }
@@ -140,7 +140,7 @@ final class MaintenanceService {
         _ body: @escaping @Sendable (StoreReader) throws(StoreError) -> T,
         then encode: @escaping (T) -> Bytes
     ) {
-        let answer = NIOLoopBound(encode, eventLoop: call.eventLoop)
+        let encoder = NIOLoopBound(encode, eventLoop: call.eventLoop)
         let clock = SystemClock()
 
         let job = MaintenanceJob { reader throws(StoreError) in
@@ -158,7 +158,7 @@ final class MaintenanceService {
 
             call.eventLoop.execute {
                 switch result {
-                case .success(let value): call.reply(answer.value(value).array)
+                case .success(let value): call.reply(encoder.value(value).array)
                 case .failure(let error): call.fail(RPCStatus(error))
                 }
             }

@@ -49,8 +49,8 @@ final class MembershipChanges {
         addresses = MembershipProposal.Addresses(
             normalize: { text in
                 guard let url = try? ServerURL(text), url.host != "" else { return nil }
-                return url.host != nil && text == AddressChange.interimSpelling(of: url.description)
-                    ? text : url.description
+                let isInterimSpelling = url.host != nil && text == AddressChange.interimSpelling(of: url.description)
+                return isInterimSpelling ? text : url.description
             },
             makeIdentity: { urls in
                 let token = settings.clusterToken + "\(WallClock.nanoseconds() / 1_000_000_000)"
@@ -77,7 +77,7 @@ final class MembershipChanges {
 
         requests.linearize { [self] error in
             if let error { return action(.failure(error)) }
-            goOn(proposal, then: action)
+            advance(proposal, then: action)
         }
     }
 
@@ -87,7 +87,7 @@ final class MembershipChanges {
         return try? MembershipProposal(request, decoding: body, addresses: addresses).refusalWithoutLeader(situation())
     }
 
-    private func goOn(_ proposal: MembershipProposal, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
+    private func advance(_ proposal: MembershipProposal, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
         var proposal = proposal
         switch proposal.next(isLeader: raft.leader.load(ordering: .relaxed) == own.rawValue, situation()) {
         case .propose(let change): requests.proposeChange(change, then: action)
@@ -95,7 +95,7 @@ final class MembershipChanges {
         case .checkAgain:
             let next = proposal
             requests.eventLoop.assumeIsolated().scheduleTask(in: settings.heartbeat * 2) { [self] in
-                goOn(next, then: action)
+                advance(next, then: action)
             }
         }
     }

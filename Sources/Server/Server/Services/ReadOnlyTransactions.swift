@@ -19,7 +19,8 @@ struct ReadOnlyTransactions {
         let permit: Authorization.ReadPermit?
         do throws(RequestError) { permit = try self.permit(call, request) } catch { return call.fail(RPCStatus(error)) }
 
-        let (stateMachine, header) = (stateMachine, headers.current)
+        let stateMachine = stateMachine
+        let header = headers.current
         do throws(StoreError) {
             reply(call, try stateMachine.readOnlyTxn(request, header: header, with: reads.reader), permit)
         } catch {
@@ -74,7 +75,7 @@ struct ReadOnlyTransactions {
 
         switch outcome {
         case .response(let bytes): call.reply(bytes)
-        case .deferred(let answer): call.reply(ResponseReading(answer, with: reads.reader), pinned, work, reads)
+        case .deferred(let response): call.reply(ResponseReading(response, with: reads.reader), pinned, work, reads)
         case .refused(let error): call.fail(RPCStatus(error))
         case .nothing: invariantFailed("a transaction has no outcome")
         }

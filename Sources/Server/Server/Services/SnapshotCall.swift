@@ -86,7 +86,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// After a write to the store, the call pauses for `chunkPause` between chunks, until `pausingTime` has passed.
     private static let chunkPause = TimeAmount.milliseconds(2)
     private static let pausingTime = TimeAmount.milliseconds(100)
-    private static let watchInterval = TimeAmount.milliseconds(250)
+    private static let checkInterval = TimeAmount.milliseconds(250)
 
     private let call: RPCCall
     private let store: Store
@@ -114,7 +114,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// The store's revision after the last chunk. A change shows that clients are writing.
     private var seenRevision: Int64 = 0
     private var pausesUntil = NIODeadline.distantPast
-    private var watch: RepeatedTask?
+    private var checkTimer: RepeatedTask?
 
     init(
         call: RPCCall, store: Store, identity: StateMachine.Identity, inboxes: Inboxes, durations: Histogram,
@@ -172,16 +172,17 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         let seconds = sizes.inUseBytes / limits.bytesPerSecondMin
         deadline = .now() + limits.totalTime + .seconds(Int64(seconds))
 
+        let wantsCompressed = call.metadata(named: compressedSnapshotHeader.name) == compressedSnapshotHeader.value
         let format: SnapshotStream.Format =
-            call.metadata(named: compressedSnapshotHeader.name) == compressedSnapshotHeader.value
+            wantsCompressed
             ? .martlet(clusterID: identity.clusterID, memberID: identity.memberID)
             : .etcd(storageVersion: version)
         producer = SnapshotProducer(store: store, format: format, estimatedBytes: sizes.inUseBytes)
         produce()
 
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
-        watch = call.eventLoop.scheduleRepeatedTask(
-            initialDelay: Self.watchInterval, delay: Self.watchInterval
+        checkTimer = call.eventLoop.scheduleRepeatedTask(
+            initialDelay: Self.checkInterval, delay: Self.checkInterval
         ) { _ in bound.value.check() }
         call.stream(from: self)
     }
@@ -231,8 +232,12 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// Pauses between chunks while clients write. At full speed, a snapshot and its client use two cores and delay
     /// writes.
     private func produceAfterPause() {
-        let (now, revision) = (NIODeadline.now(), store.currentRevision)
-        if revision != seenRevision { (seenRevision, pausesUntil) = (revision, now + Self.pausingTime) }
+        let now = NIODeadline.now()
+        let revision = store.currentRevision
+        if revision != seenRevision {
+            seenRevision = revision
+            pausesUntil = now + Self.pausingTime
+        }
 
         guard now < pausesUntil else { return produce() }
         call.eventLoop.assumeIsolated().scheduleTask(in: Self.chunkPause) { self.produce() }
@@ -295,8 +300,8 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         guard phase != .ended else { return }
         phase = .ended
 
-        watch?.cancel()
-        watch = nil
+        checkTimer?.cancel()
+        checkTimer = nil
         // Closing the image writes to LMDB's lock file, which may wait for the disk.
         if let producer = producer.take() { inboxes.maintenance.push(MaintenanceJob { _ in producer.close() }) }
         chunk = nil

@@ -27,7 +27,8 @@ struct DurableNeighbour {
         var attempts = 0
         while true {
             do throws(RPCStatus) { return try await read(url) } catch {
-                if [.invalidArgument, .permissionDenied, .unauthenticated].contains(error.code) {
+                let needsAuthentication = [.invalidArgument, .permissionDenied, .unauthenticated].contains(error.code)
+                if needsAuthentication {
                     throw StartError("\(url): \(error.message). A volatile store needs a durable store without users")
                 }
 
@@ -69,9 +70,9 @@ struct DurableNeighbour {
 
         do {
             return try range.withUnsafeBytes { bytes -> (value: String?, revision: Int64) in
-                let answer = try RangeResponseView(decoding: bytes)
-                let value = answer.keyValues.first.map { String(decoding: $0.value, as: UTF8.self) }
-                return (value, answer.header.revision)
+                let response = try RangeResponseView(decoding: bytes)
+                let value = response.keyValues.first.map { String(decoding: $0.value, as: UTF8.self) }
+                return (value, response.header.revision)
             }
         } catch { throw RPCStatus(.unknown, "its response cannot be read") }
     }

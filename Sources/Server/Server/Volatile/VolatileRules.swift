@@ -17,8 +17,8 @@ enum VolatileRules {
     ///
     /// - Parameter known: the durable store's revision, and every saved first revision of an earlier run.
     static func firstRevision(above known: [Int64]) -> Int64? {
-        let life = max(0, known.max() ?? 0) / revisionsPerRun + 1
-        return life < Int64.max / revisionsPerRun ? life * revisionsPerRun : nil
+        let run = max(0, known.max() ?? 0) / revisionsPerRun + 1
+        return run < Int64.max / revisionsPerRun ? run * revisionsPerRun : nil
     }
 
     /// Returns the reason why no member may be added to this cluster; nil if one may be added.

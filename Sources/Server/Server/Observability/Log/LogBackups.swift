@@ -44,7 +44,8 @@ struct LogBackups: Sendable {
         var kept: [String] = []
         for time in try times().sorted(by: >) {
             let plain = path(time)
-            if time >= oldest, kept.count < rotation.backupsMax ?? .max {
+            let isRetained = time >= oldest && kept.count < (rotation.backupsMax ?? .max)
+            if isRetained {
                 kept.append(plain)
             } else {
                 for file in [plain, plain + ".gz"] where try fileSystem.exists(file) { try fileSystem.remove(file) }
@@ -68,7 +69,8 @@ struct LogBackups: Sendable {
             let time = String(name.dropFirst(prefix.count).prefix(Self.timeShape.count))
             let plain = prefix + time + suffix
             guard name == plain || name == plain + ".gz" else { continue }
-            if String(time.map { ("0"..."9").contains($0) ? "0" : $0 }) == Self.timeShape { times.insert(time) }
+            let shape = String(time.map { ("0"..."9").contains($0) ? "0" : $0 })
+            if shape == Self.timeShape { times.insert(time) }
         }
         return times
     }
@@ -79,12 +81,14 @@ struct LogBackups: Sendable {
         guard source >= 0 else { throw IOError(.open, plain, errno: errno) }
         defer { close(source) }
 
-        var about = stat()
-        fstat(source, &about)
+        var attributes = stat()
+        fstat(source, &attributes)
 
-        let packed = plain + ".gz"
-        let target = open(packed, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, about.st_mode & 0o777)
-        guard target >= 0, let stream = gzdopen(target, "wb") else { throw IOError(.open, packed, errno: errno) }
+        let compressedPath = plain + ".gz"
+        let target = open(compressedPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, attributes.st_mode & 0o777)
+        guard target >= 0, let stream = gzdopen(target, "wb") else {
+            throw IOError(.open, compressedPath, errno: errno)
+        }
         defer { gzclose(stream) }
 
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
@@ -92,10 +96,12 @@ struct LogBackups: Sendable {
             let count = read(source, &chunk, chunk.count)
             guard count >= 0 else { throw IOError(.read, plain, errno: errno) }
             if count == 0 { break }
-            guard gzwrite(stream, chunk, UInt32(count)) > 0 else { throw IOError(.write, packed, errno: errno) }
+            guard gzwrite(stream, chunk, UInt32(count)) > 0 else { throw IOError(.write, compressedPath, errno: errno) }
         }
 
-        guard gzflush(stream, Z_FINISH) == Z_OK, fsync(target) == 0 else { throw IOError(.write, packed, errno: errno) }
+        guard gzflush(stream, Z_FINISH) == Z_OK, fsync(target) == 0 else {
+            throw IOError(.write, compressedPath, errno: errno)
+        }
         try fileSystem.remove(plain)
     }
 }

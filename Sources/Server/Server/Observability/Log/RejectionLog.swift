@@ -13,7 +13,7 @@ final class RejectionLog: Sendable {
         var throttle = LogThrottle()
         /// The streams that were ended since the last log line about memory, and the bytes that they held.
         var ended = (count: 0, bytes: 0)
-        var nextRelief = NIODeadline.uptimeNanoseconds(0)
+        var nextMemoryWarning = NIODeadline.uptimeNanoseconds(0)
     }
 
     private let logger: Logger
@@ -32,10 +32,10 @@ final class RejectionLog: Sendable {
 
     func note(_ client: SocketAddress?, _ reason: String, now: NIODeadline = .now()) {
         let subject = "\(client?.ipAddress ?? "") \(reason)"
-        guard let leftOut = state.withLock({ $0.throttle.admit(subject, now: now) }) else { return }
+        guard let omitted = state.withLock({ $0.throttle.admit(subject, now: now) }) else { return }
 
         var metadata: Logger.Metadata = ["remote-addr": "\(client?.hostAndPort ?? "unknown")", "error": "\(reason)"]
-        if leftOut > 0 { metadata["rejections-not-logged"] = "\(leftOut)" }
+        if omitted > 0 { metadata["rejections-not-logged"] = "\(omitted)" }
         logger.warning("rejected connection on client endpoint", metadata: metadata)
     }
 
@@ -43,9 +43,10 @@ final class RejectionLog: Sendable {
     /// since the previous line.
     func noteRelief(count: Int, bytes: Int, now: NIODeadline = .now()) {
         let ended = state.withLock { state -> (count: Int, bytes: Int)? in
-            state.ended = (state.ended.count + count, state.ended.bytes + bytes)
-            guard now >= state.nextRelief else { return nil }
-            state.nextRelief = now + LogThrottle.period
+            state.ended.count += count
+            state.ended.bytes += bytes
+            guard now >= state.nextMemoryWarning else { return nil }
+            state.nextMemoryWarning = now + LogThrottle.period
             defer { state.ended = (0, 0) }
             return state.ended
         }

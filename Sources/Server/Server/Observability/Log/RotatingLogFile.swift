@@ -63,10 +63,10 @@ final class RotatingLogFile: LogOutput {
 
     /// Gives a new file the mode and the owner of the old one, so that the readers of the log can open it.
     private func copyAccess(to descriptor: Int32) {
-        var about = stat()
-        guard fstat(file.descriptor, &about) == 0 else { return }
-        fchmod(descriptor, about.st_mode & 0o777)
-        _ = fchown(descriptor, about.st_uid, about.st_gid)
+        var attributes = stat()
+        guard fstat(file.descriptor, &attributes) == 0 else { return }
+        fchmod(descriptor, attributes.st_mode & 0o777)
+        _ = fchown(descriptor, attributes.st_uid, attributes.st_gid)
     }
 
     private func tidy() {

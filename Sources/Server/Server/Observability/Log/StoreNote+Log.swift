@@ -12,11 +12,11 @@ extension Logger {
         case .diskHasRoom: info("the disk of the store has free space again")
         case .returnedSpace(let bytes):
             info("returned free space to the file system", metadata: ["bytes": "\(bytes)"])
-        case .cannotReturnSpace(let words):
+        case .cannotReturnSpace(let reason):
             warning(
                 "the file system cannot give back the space of parts of a file: the store's file keeps its size",
-                metadata: ["error": "\(words)"])
-        case .returningSpaceFailed(let words): error("failed to release disk space", metadata: ["error": "\(words)"])
+                metadata: ["error": "\(reason)"])
+        case .returningSpaceFailed(let reason): error("failed to release disk space", metadata: ["error": "\(reason)"])
         }
     }
 }

@@ -29,7 +29,8 @@ extension MinorVersion {
         let core = text.prefix { $0 != "-" && $0 != "+" }
         let numbers = core.split(separator: ".", omittingEmptySubsequences: false).map { Int($0) }
 
-        guard numbers.count == 3 || (numbers.count == 2 && core == text), !numbers.contains(nil),
+        let hasValidShape = numbers.count == 3 || (numbers.count == 2 && core == text)
+        guard hasValidShape, !numbers.contains(nil),
             let major = numbers[0], let minor = numbers[1]
         else { return nil }
         self.init(major: major, minor: minor)

@@ -138,8 +138,8 @@ final class Authorization {
             .moveLeader, .downgrade:
             try requireRoot(call)
         case .alarm:
-            let isQuestion = (try? AlarmRequest(decoding: message))?.action == StateMachine.AlarmAction.get
-            if isQuestion { try requireUser(call) } else { try requireRoot(call) }
+            let isQuery = (try? AlarmRequest(decoding: message))?.action == StateMachine.AlarmAction.get
+            if isQuery { try requireUser(call) } else { try requireRoot(call) }
         case .status, .memberList, .leaseGrant, .leaseRevoke, .leaseTimeToLive, .leaseLeases, .leaseKeepAlive:
             try requireUser(call)
         default: break

@@ -50,14 +50,21 @@ final class JSONWebTokens: Sendable {
     func read(_ token: Bytes, now: Int64) -> (caller: Caller, expiry: Int64)? {
         let parts = token.array.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, let signature = Base64.url.decode(parts[2]),
-            key.verify(signature, of: Array(token.array.prefix(parts[0].count + 1 + parts[1].count))),
-            let header = Self.values(parts[0]), header["alg"] == .text(key.algorithm.rawValue),
-            let claims = Self.values(parts[1]), case .text(let name)? = claims["username"],
-            case .number(let revision)? = claims["revision"], revision >= 0, revision < 0x1p63,
-            case .number(let expiry) = claims["exp", default: .number(0x1p62)],
+            key.verify(signature, of: Array(token.array.prefix(parts[0].count + 1 + parts[1].count)))
+        else { return nil }
+
+        guard let header = Self.values(parts[0]), header["alg"] == .text(key.algorithm.rawValue) else { return nil }
+
+        guard let claims = Self.values(parts[1]), case .text(let name)? = claims["username"],
+            case .number(let revision)? = claims["revision"], revision >= 0, revision < 0x1p63
+        else { return nil }
+
+        // Both limits of the validity period are optional.
+        guard case .number(let expiry) = claims["exp", default: .number(0x1p62)],
             case .number(let start) = claims["nbf", default: .number(0)],
             Double(now) < expiry, Double(now) >= start
         else { return nil }
+
         return (Caller(name: Bytes(utf8: name), revision: UInt64(revision)), Int64(min(expiry, 0x1p62)))
     }
 

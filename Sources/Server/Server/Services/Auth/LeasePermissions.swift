@@ -26,13 +26,13 @@ struct LeasePermissions {
         _ call: RPCCall, _ result: Result<Bytes, RPCStatus>,
         check: @escaping (RPCCall, UnsafeRawBufferPointer) throws(RequestError) -> Void
     ) {
-        guard case .success(let answer) = result, authorization.isEnabled else { return call.end(result) }
+        guard case .success(let response) = result, authorization.isEnabled else { return call.end(result) }
 
         requests.linearize { [authorization] error in
             do throws(RequestError) {
                 if let error { throw error }
                 if !authorization.isRoot(call) {
-                    try answer.withUnsafeBytes { (bytes) throws(RequestError) in try check(call, bytes) }
+                    try response.withUnsafeBytes { (bytes) throws(RequestError) in try check(call, bytes) }
                 }
                 call.end(result)
             } catch {
@@ -42,13 +42,13 @@ struct LeasePermissions {
     }
 
     /// Checks the keys in a `LeaseTimeToLiveResponse`.
-    func checkTimeToLive(_ call: RPCCall, _ answer: UnsafeRawBufferPointer) throws(RequestError) {
-        try forEach(5, in: answer) { (key) throws(RequestError) in _ = try authorization.permitRead(call, key: key) }
+    func checkTimeToLive(_ call: RPCCall, _ response: UnsafeRawBufferPointer) throws(RequestError) {
+        try forEach(5, in: response) { (key) throws(RequestError) in _ = try authorization.permitRead(call, key: key) }
     }
 
     /// Checks the keys of all leases in a `LeaseLeasesResponse`.
-    func checkLeases(_ call: RPCCall, _ answer: UnsafeRawBufferPointer) throws(RequestError) {
-        try forEach(2, in: answer) { (lease) throws(RequestError) in
+    func checkLeases(_ call: RPCCall, _ response: UnsafeRawBufferPointer) throws(RequestError) {
+        try forEach(2, in: response) { (lease) throws(RequestError) in
             // `LeaseStatus` and `LeaseRevokeRequest` have the ID in the same field, so one decoder reads both.
             guard let id = (try? LeaseRevokeRequest(decoding: lease))?.id else { throw .malformed }
             for key in lessor.keys(of: LeaseID(id)) {

@@ -22,17 +22,16 @@ struct PasswordHasher: Sendable {
 
     /// Returns whether a password matches a hash that Martlet or etcd has made.
     static func matches(_ password: Bytes, _ hash: Bytes) -> Bool {
-        // etcd labels its hashes `2a`, but computes the variant that the system's library calls `2b`.
-        guard hash.count == 60, hash.array.starts(with: Array("$2".utf8)), hash[3] == UInt8(ascii: "$") else {
-            return false
-        }
+        let isBcryptHash = hash.count == 60 && hash.array.starts(with: Array("$2".utf8)) && hash[3] == UInt8(ascii: "$")
+        guard isBcryptHash else { return false }
 
+        // etcd labels its hashes `2a`, but computes the variant that the system's library calls `2b`.
         var setting = hash.array.map { CChar(truncatingIfNeeded: $0) } + [0]
         setting[2] = CChar(truncatingIfNeeded: UInt8(ascii: "b"))
 
         // etcd 3.5 takes passwords of any length, and the system's library refuses very long ones.
-        let counted = Bytes(Array(password.array.prefix(passwordBytesMax)))
-        guard let result = Self.hash(counted, setting), result.count == hash.count else { return false }
+        let truncated = Bytes(Array(password.array.prefix(passwordBytesMax)))
+        guard let result = Self.hash(truncated, setting), result.count == hash.count else { return false }
 
         // The comparison takes constant time, so that timing reveals nothing about the hash.
         return zip(result.array, hash.array).dropFirst(3).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0

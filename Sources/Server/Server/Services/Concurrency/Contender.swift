@@ -86,7 +86,7 @@ final class Contender {
 
         isWithdrawn = true
         action = nil
-        line.take()?.leave(place, as: self)
+        line.take()?.leave(queuedKey, as: self)
         removeKey()
     }
 
@@ -99,14 +99,14 @@ final class Contender {
     }
 
     private func finish(_ result: Result<ResponseHeader?, RPCStatus>) {
-        let last = action
+        let completion = action
         action = nil
-        last?(result)
+        completion?(result)
     }
 
     // MARK: Waiting
 
-    private var place: WaitingLine.Place { WaitingLine.Place(key: key, revision: createRevision) }
+    private var queuedKey: WaitingLine.QueuedKey { WaitingLine.QueuedKey(key: key, revision: createRevision) }
 
     /// Checks whether the key is the only one in the queue. The read also proves that the user may see the other keys.
     ///
@@ -133,7 +133,7 @@ final class Contender {
     private func waitInLine() {
         let line = contest.lines.line(for: prefix, client: client)
         self.line = line
-        line.wait(at: place, as: self) { [self] outcome in
+        line.wait(at: queuedKey, as: self) { [self] outcome in
             self.line = nil
             switch outcome {
             case .first: confirm()

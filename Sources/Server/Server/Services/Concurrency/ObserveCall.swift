@@ -76,10 +76,10 @@ final class ObserveCall: RPCStreamHandler {
                 stop()
                 return call.fail(RPCStatus(.unknown, status.message))
             case .message(let bytes, _):
-                let isOver = bytes.withUnsafeReadableBytes { bytes in
+                let isWatchStopped = bytes.withUnsafeReadableBytes { bytes in
                     (try? WatchResponseView(decoding: bytes)).map(read) ?? false
                 }
-                if isOver { return }
+                if isWatchStopped { return }
             }
         }
     }

@@ -22,7 +22,9 @@ final class ServiceClient {
     }
 
     private init(_ other: ServiceClient, as principal: Principal) {
-        (dispatcher, eventLoop, connection) = (other.dispatcher, other.eventLoop, other.connection)
+        dispatcher = other.dispatcher
+        eventLoop = other.eventLoop
+        connection = other.connection
         metadata = []
         self.principal = principal
     }
@@ -37,9 +39,9 @@ final class ServiceClient {
         _ method: MartletWire.RPCMethod, _ request: some WireEncodable,
         then action: @escaping (Result<Bytes, RPCStatus>) -> Void
     ) {
-        let answer = WholeResponse(action)
-        let call = open(method, [request.encoded()]) { answer.collect() }
-        answer.call = call
+        let response = WholeResponse(action)
+        let call = open(method, [request.encoded()]) { response.collect() }
+        response.call = call
     }
 
     /// Makes a call with these messages.

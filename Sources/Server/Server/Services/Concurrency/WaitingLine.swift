@@ -35,7 +35,7 @@ final class WaitingLine {
     }
 
     /// A key, and the revision that created it.
-    struct Place: Hashable {
+    struct QueuedKey: Hashable {
         let key: Bytes
         let revision: Int64
     }
@@ -48,9 +48,9 @@ final class WaitingLine {
     /// The creating revision of each key that exists.
     private var created: [Bytes: Int64] = [:]
     /// The keys, the oldest first. Deleted keys are removed lazily, but the first key always exists.
-    private var order = Deque<Place>()
+    private var order = Deque<QueuedKey>()
     /// The callbacks of the waiters, by key. A client may wait with the same key in several calls.
-    private var waiters: [Place: [ObjectIdentifier: (Outcome) -> Void]] = [:]
+    private var waiters: [QueuedKey: [ObjectIdentifier: (Outcome) -> Void]] = [:]
     private var watch: LocalCall?
     private var isReading = false
 
@@ -60,30 +60,30 @@ final class WaitingLine {
         self.onEmpty = onEmpty
     }
 
-    /// Calls `action` once, unless `waiter` leaves before. This member must have applied the revision of `place`.
-    func wait(at place: Place, as waiter: AnyObject, then action: @escaping (Outcome) -> Void) {
-        waiters[place, default: [:]][ObjectIdentifier(waiter)] = action
-        if revision > 0 { judge(place) } else { read() }
+    /// Calls `action` once, unless `waiter` leaves before. This member must have applied the revision of `queuedKey`.
+    func wait(at queuedKey: QueuedKey, as waiter: AnyObject, then action: @escaping (Outcome) -> Void) {
+        waiters[queuedKey, default: [:]][ObjectIdentifier(waiter)] = action
+        if revision > 0 { releaseIfDecided(queuedKey) } else { read() }
     }
 
-    func leave(_ place: Place, as waiter: AnyObject) {
-        guard waiters[place]?.removeValue(forKey: ObjectIdentifier(waiter)) != nil else { return }
-        if waiters[place]?.isEmpty == true { release(place, .lost) }
+    func leave(_ queuedKey: QueuedKey, as waiter: AnyObject) {
+        guard waiters[queuedKey]?.removeValue(forKey: ObjectIdentifier(waiter)) != nil else { return }
+        if waiters[queuedKey]?.isEmpty == true { release(queuedKey, .lost) }
     }
 
-    /// Releases the waiters for `place` if, at `revision`, their key is deleted or is the oldest.
-    private func judge(_ place: Place) {
-        guard place.revision <= revision else { return }
+    /// Releases the waiters for `queuedKey` if, at `revision`, their key is deleted or is the oldest.
+    private func releaseIfDecided(_ queuedKey: QueuedKey) {
+        guard queuedKey.revision <= revision else { return }
 
-        if created[place.key] != place.revision {
-            release(place, .lost)
-        } else if order.first?.revision == place.revision {
-            release(place, .first)
+        if created[queuedKey.key] != queuedKey.revision {
+            release(queuedKey, .lost)
+        } else if order.first?.revision == queuedKey.revision {
+            release(queuedKey, .first)
         }
     }
 
-    private func release(_ place: Place, _ outcome: Outcome) {
-        guard let actions = waiters.removeValue(forKey: place) else { return }
+    private func release(_ queuedKey: QueuedKey, _ outcome: Outcome) {
+        guard let actions = waiters.removeValue(forKey: queuedKey) else { return }
 
         if waiters.isEmpty {
             watch.take()?.cancel()
@@ -93,7 +93,7 @@ final class WaitingLine {
     }
 
     private func fail(_ status: RPCStatus) {
-        for place in Array(waiters.keys) { release(place, .failed(status)) }
+        for queuedKey in Array(waiters.keys) { release(queuedKey, .failed(status)) }
     }
 
     // MARK: Following the keys
@@ -102,7 +102,8 @@ final class WaitingLine {
     private func read() {
         guard !isReading else { return }
 
-        (isReading, revision) = (true, 0)
+        isReading = true
+        revision = 0
         watch.take()?.cancel()
 
         prefix.withBytes { start, end in
@@ -123,17 +124,19 @@ final class WaitingLine {
             invariantFailed("a malformed internal response")
         }
 
-        let places = range.keyValues.map { Place(key: Bytes(copying: $0.key), revision: $0.createRevision) }
-        created = Dictionary(uniqueKeysWithValues: places.map { ($0.key, $0.revision) })
-        order = Deque(places.sorted { $0.revision < $1.revision })
+        let queuedKeys = range.keyValues.map { QueuedKey(key: Bytes(copying: $0.key), revision: $0.createRevision) }
+        created = Dictionary(uniqueKeysWithValues: queuedKeys.map { ($0.key, $0.revision) })
+        order = Deque(queuedKeys.sorted { $0.revision < $1.revision })
         revision = range.header.revision
 
-        for place in Array(waiters.keys) { judge(place) }
+        for queuedKey in Array(waiters.keys) { releaseIfDecided(queuedKey) }
         guard !waiters.isEmpty else { return }
 
         let request = prefix.withBytes { start, end in
             var request = WatchCreateRequestView()
-            (request.key, request.rangeEnd, request.startRevision) = (start, end, revision + 1)
+            request.key = start
+            request.rangeEnd = end
+            request.startRevision = revision + 1
             return WatchRequestView.create(request).encoded()
         }
         watch = client.open(.watch, [request]) { [self] in readWatch() }
@@ -156,15 +159,15 @@ final class WaitingLine {
         // The history has been compacted.
         guard !response.canceled else { return read() }
 
-        var changed: [Place] = []
+        var changed: [QueuedKey] = []
         for event in response.events {
             guard let keyValue = event.keyValue else { continue }
             let key = Bytes(copying: keyValue.key)
             revision = keyValue.modRevision
             if event.isDelete {
-                if let old = created.removeValue(forKey: key) { changed.append(Place(key: key, revision: old)) }
+                if let old = created.removeValue(forKey: key) { changed.append(QueuedKey(key: key, revision: old)) }
             } else if created.updateValue(keyValue.createRevision, forKey: key) == nil {
-                order.append(Place(key: key, revision: keyValue.createRevision))
+                order.append(QueuedKey(key: key, revision: keyValue.createRevision))
             }
         }
 
@@ -174,6 +177,6 @@ final class WaitingLine {
 
         // One transaction can create several keys. None of them is older than another.
         changed += order.prefix { $0.revision == order.first?.revision }
-        for place in changed { judge(place) }
+        for queuedKey in changed { releaseIfDecided(queuedKey) }
     }
 }

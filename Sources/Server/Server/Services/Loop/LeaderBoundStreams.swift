@@ -37,7 +37,8 @@ final class LeaderBoundStreams {
     /// been lost for an election timeout.
     func hold(_ call: RPCCall, then resume: @escaping () -> Void) {
         // `leaderlessSince` is 0 if a leader was elected after the caller's check. A call of `release` then follows.
-        let (since, now) = (raft.leaderlessSince.load(ordering: .relaxed), clock.now())
+        let since = raft.leaderlessSince.load(ordering: .relaxed)
+        let now = clock.now()
         let end = (since == 0 ? now : since) + electionNanoseconds
         guard now < end else { return call.fail(RPCStatus(.noLeader)) }
 

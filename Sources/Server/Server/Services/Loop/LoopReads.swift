@@ -55,7 +55,8 @@ final class LoopReads {
         reader = store.makeMemoryReader(isBrief: true)
         self.inbox = inbox
         self.failStop = failStop
-        (disk, memory) = (Lane(pools.disk), Lane(pools.memory))
+        disk = Lane(pools.disk)
+        memory = Lane(pools.memory)
     }
 
     /// Runs `work` with a reader of at least `scope`, and later passes its result to `then`. A damaged store ends the
@@ -158,7 +159,10 @@ final class LoopReads {
         isStopped = true
         for lane in [disk, memory] {
             let reads = lane.running.values.sorted { $0.job.id < $1.job.id } + lane.waiting
-            (lane.running, lane.waiting, lane.runningBytes) = ([:], [], 0)
+            lane.running = [:]
+            lane.waiting = []
+            lane.runningBytes = 0
+
             for read in reads where read.isWanted?() == true { read.finish?(.stopped) }
         }
     }

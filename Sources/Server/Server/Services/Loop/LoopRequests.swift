@@ -144,10 +144,10 @@ final class LoopRequests {
     private func receive(_ applied: Applied) {
         switch applied.outcome {
         case .response(let bytes): end(applied.requestID, .success(bytes))
-        case .deferred(let answer):
+        case .deferred(let response):
             guard let waiter = pending.end(applied.requestID) else { return }
             guard case .call(let call) = waiter else { invariantFailed("a response with rows belongs to no call") }
-            call.reply(ResponseReading(answer, with: reads.reader), pinned, work, reads)
+            call.reply(ResponseReading(response, with: reads.reader), pinned, work, reads)
         case .refused(let error): end(applied.requestID, .failure(error))
         case .nothing: break
         }

@@ -20,7 +20,7 @@ final class LoopWatches {
     private let failStop: FailStop
     private var hub: WatchHub!
     /// Whether the hub has asked for a turn during `withTurnAtOnce`; nil outside that function.
-    private var owesTurn: Bool?
+    private var isTurnRequested: Bool?
     /// Functions that end the open streams with a status, by the identity of the sink.
     private var streams: [ObjectIdentifier: (RPCStatus) -> Void] = [:]
 
@@ -46,7 +46,7 @@ final class LoopWatches {
 
         let source = StoreWatchSource(store: store, reader: reads.reader, later: later, identity: identity)
         hub = WatchHub(source: source, configuration: configuration, random: random) { [unowned self] in
-            if owesTurn == nil { work.add(turn) } else { owesTurn = true }
+            if isTurnRequested == nil { work.add(turn) } else { isTurnRequested = true }
         }
     }
 
@@ -54,10 +54,10 @@ final class LoopWatches {
     /// a key whose previous value is on the disk needs two turns, and `LongWork` would add a timer and a wake-up to
     /// each.
     private func withTurnAtOnce(_ body: () -> Void) {
-        owesTurn = false
+        isTurnRequested = false
         body()
 
-        guard owesTurn.take() == true else { return }
+        guard isTurnRequested.take() == true else { return }
         if hub.counters.slowWatchers <= Self.promptWatchersMax { turn() } else { work.add(turn) }
     }
 

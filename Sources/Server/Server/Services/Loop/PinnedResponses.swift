@@ -26,7 +26,7 @@ extension RPCCall: PinnedResponse {
 /// Owner: the event loop.
 final class PinnedResponses {
     private struct Entry {
-        let answer: any PinnedResponse
+        let response: any PinnedResponse
         let revision: Int64
         let length: Int
         /// The time at which the response is aborted; nil until a compaction passes its revision.
@@ -46,22 +46,22 @@ final class PinnedResponses {
     ///   - revision: the revision at which the rows are read. If it is unknown, pass 0, and any compaction starts the
     ///     time limit.
     ///   - length: bytes of the whole response.
-    func add(_ answer: any PinnedResponse, revision: Int64, length: Int) {
-        entries.append(Entry(answer: answer, revision: revision, length: length))
+    func add(_ response: any PinnedResponse, revision: Int64, length: Int) {
+        entries.append(Entry(response: response, revision: revision, length: length))
     }
 
     /// The connections of the clients whose responses a compaction has passed.
     var lateReaders: [ConnectionInfo] {
-        entries.filter { $0.deadline != nil && $0.answer.isLive }.compactMap { $0.answer.connection }
+        entries.filter { $0.deadline != nil && $0.response.isLive }.compactMap { $0.response.connection }
     }
 
     /// Ends the responses whose time is over. Called several times a second.
     func tick(compactRevision: Int64, now: NIODeadline = .now()) {
-        entries.removeAll { !$0.answer.isLive }
+        entries.removeAll { !$0.response.isLive }
 
         for index in entries.indices where entries[index].revision < compactRevision {
             if let deadline = entries[index].deadline {
-                if now >= deadline { entries[index].answer.endCompacted() }
+                if now >= deadline { entries[index].response.endCompacted() }
             } else {
                 let seconds = Int64(entries[index].length / Self.bytesPerSecondMin)
                 entries[index].deadline = now + Self.time + .seconds(seconds)
