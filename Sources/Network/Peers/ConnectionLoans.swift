@@ -34,7 +34,8 @@ final class ConnectionLoans: @unchecked Sendable {
     ///
     /// - Parameter url: nil if the link itself uses a borrowed connection.
     func lend(for link: PeerLink, reachedAt url: ServerURL?) {
-        let (core, now) = (link.core, NIODeadline.now())
+        let core = link.core
+        let now = NIODeadline.now()
         if core.isDialled(by: link.member) {
             missedSince = nil
             return endLendings()

@@ -4,8 +4,8 @@ import NIOCore
 /// Repeats a leader's last heartbeat while a large message of that leader is arriving.
 ///
 /// Heartbeats wait behind that message. On a slow link the follower would campaign, the leader would step down, and the
-/// entry would be lost with every attempt. Arriving bytes show as well as a heartbeat that the leader is there, and Raft
-/// allows the network to repeat any message. Owner: the stream's event loop.
+/// entry would be lost with every attempt. Arriving bytes show as well as a heartbeat that the leader is there, and
+/// Raft allows the network to repeat any message. Owner: the stream's event loop.
 struct HeartbeatRelay {
     static let interval = TimeAmount.milliseconds(100)
 

@@ -53,9 +53,14 @@ package struct JoinToken: Sendable {
 
     /// Returns nil if the text is not a token, or was truncated or mistyped.
     package init?(_ text: String) {
-        guard text.hasPrefix(Self.prefix), let bytes = Base64.url.decode(text.utf8.dropFirst(Self.prefix.count)),
-            case let sealed = Array(bytes.dropLast(Self.checksumBytes)), bytes == sealed + Self.checksum(sealed),
-            case let claims = Array(sealed.dropLast(Self.sealBytes)), let fields = TextFields.decode(Bytes(claims)),
+        guard text.hasPrefix(Self.prefix), let bytes = Base64.url.decode(text.utf8.dropFirst(Self.prefix.count))
+        else { return nil }
+
+        let sealed = Array(bytes.dropLast(Self.checksumBytes))
+        guard bytes == sealed + Self.checksum(sealed) else { return nil }
+
+        let claims = Array(sealed.dropLast(Self.sealBytes))
+        guard let fields = TextFields.decode(Bytes(claims)),
             fields.count > 4, let expiry = Int64(fields[0]), let member = UInt64(fields[1]),
             let replaced = UInt64(fields[2]), let urls = try? fields.dropFirst(4).map({ try ServerURL($0) })
         else { return nil }
@@ -103,7 +108,8 @@ package struct JoinToken: Sendable {
     }
 
     package var rootPEM: [UInt8] {
-        var (pem, rest) = (Array("-----BEGIN CERTIFICATE-----\n".utf8), Array(root.utf8)[...])
+        var pem = Array("-----BEGIN CERTIFICATE-----\n".utf8)
+        var rest = Array(root.utf8)[...]
         while !rest.isEmpty {
             pem += Array(rest.prefix(64)) + [UInt8(ascii: "\n")]
             rest = rest.dropFirst(64)

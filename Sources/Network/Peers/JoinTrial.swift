@@ -44,7 +44,7 @@ package struct JoinTrial: Sendable {
         tls.trustedCAFile = rootFile
         let request = TextFields.encode([Self.word, token.text, name, peerURL.description])
 
-        var strangers: [String] = []
+        var tlsErrors: [String] = []
         var failures: [String] = []
         for url in token.urls {
             do {
@@ -55,15 +55,15 @@ package struct JoinTrial: Sendable {
                 failures.append("\(url): \((error as? RPCStatus)?.message ?? "\(error)")")
                 guard let status = error as? RPCStatus else { continue }
                 if status.code == Self.refusal, status.message != Self.unreadable { return status.message }
-                if status.code == .unauthenticated { strangers.append("\(url): \(status.message)") }
+                if status.code == .unauthenticated { tlsErrors.append("\(url): \(status.message)") }
             }
         }
 
-        guard strangers.count == token.urls.count else {
+        guard tlsErrors.count == token.urls.count else {
             guard needsConsent, failures.count == token.urls.count else { return nil }
             return "no member has accepted the token: \(failures.joined(separator: "; "))"
         }
         return
-            "the token is not for the cluster that responds, or a clock is wrong: \(strangers.joined(separator: "; "))"
+            "the token is not for the cluster that responds, or a clock is wrong: \(tlsErrors.joined(separator: "; "))"
     }
 }

@@ -36,7 +36,7 @@ final class StreamSocket: ChannelInboundHandler {
     private let closed: () -> Void
     private var context: ChannelHandlerContext?
     /// Bytes to be written to the socket once it is open.
-    private var early = ByteBuffer()
+    private var pendingWrites = ByteBuffer()
     private var isClosed = false
 
     /// - Parameter closed: Called once when the socket has closed.
@@ -63,7 +63,7 @@ final class StreamSocket: ChannelInboundHandler {
 
     func write(_ bytes: UnsafeRawBufferPointer) {
         guard let context, context.channel.isActive else {
-            early.writeBytes(bytes)
+            pendingWrites.writeBytes(bytes)
             return
         }
 
@@ -85,9 +85,9 @@ final class StreamSocket: ChannelInboundHandler {
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        guard early.readableBytes > 0 else { return }
-        context.writeAndFlush(wrapOutboundOut(early), promise: nil)
-        early = ByteBuffer()
+        guard pendingWrites.readableBytes > 0 else { return }
+        context.writeAndFlush(wrapOutboundOut(pendingWrites), promise: nil)
+        pendingWrites = ByteBuffer()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

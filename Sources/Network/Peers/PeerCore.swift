@@ -17,7 +17,7 @@ final class PeerCore: Sendable {
         var streams: [MemberID: MessageStream] = [:]
         /// This member's peer URLs as the cluster has them, separated by commas.
         var ownURLs = ""
-        var hasSaidRemoved = false
+        var hasHeardRemoval = false
         var isListening = false
         var isStopping = false
     }
@@ -124,7 +124,7 @@ final class PeerCore: Sendable {
 
     // MARK: Reports and log lines
 
-    var hasHeardRemoval: Bool { state.withLockedValue { $0.hasSaidRemoved } }
+    var hasHeardRemoval: Bool { state.withLockedValue { $0.hasHeardRemoval } }
 
     /// Called when another member says that this one was removed from the cluster. The delegate is told only once.
     func wasRemoved(saidBy member: MemberID) {
@@ -133,8 +133,8 @@ final class PeerCore: Sendable {
         guard self.delegate?.isRemoved(member) != true else { return }
 
         let delegate = state.withLockedValue { state -> (any PeerDelegate)? in
-            if state.hasSaidRemoved { return nil }
-            state.hasSaidRemoved = true
+            if state.hasHeardRemoval { return nil }
+            state.hasHeardRemoval = true
             return state.delegate
         }
         guard let delegate else { return }

@@ -60,14 +60,14 @@ final class PeerDispatcher: RPCDispatcher {
             return call.fail(RPCStatus(.permissionDenied, "the caller's key is not that of a member"))
         }
 
-        var answer = FetchedMembers(
+        var response = FetchedMembers(
             clusterID: core.configuration.clusterID, memberID: core.configuration.memberID,
             members: delegate.membersBytes())
-        answer.bootstrap = delegate.bootstrap
-        answer.process = FetchedMembers.thisProcess
-        answer.isEmpty = delegate.isEmpty
-        answer.hasLeader = delegate.hasLeader
-        call.reply(size: answer.encodedSize) { PeerProtocol.write(answer, to: $0) }
+        response.bootstrap = delegate.bootstrap
+        response.process = FetchedMembers.thisProcess
+        response.isEmpty = delegate.isEmpty
+        response.hasLeader = delegate.hasLeader
+        call.reply(size: response.encodedSize) { PeerProtocol.write(response, to: $0) }
     }
 
     // MARK: Checks
@@ -287,8 +287,8 @@ private final class ProbeResponse: RPCStreamHandler {
 
     func received(message: UnsafeRawBufferPointer) {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
-        let answer = delegate.probeBytes(for: member)
-        call.reply(size: answer.count) { target in answer.withUnsafeBytes { target.copyMemory(from: $0) } }
+        let response = delegate.probeBytes(for: member)
+        call.reply(size: response.count) { target in response.withUnsafeBytes { target.copyMemory(from: $0) } }
 
         core.link(member)?.note { $0.probedAt = .now() }
         delegate.probed(by: member, bytes: Bytes(copying: message))
@@ -303,7 +303,7 @@ private final class CallResponse: RPCStreamHandler {
     private let call: RPCCall
     private let member: MemberID
     private let core: PeerCore
-    private var isAsked = false
+    private var hasRequest = false
 
     init(call: RPCCall, member: MemberID, core: PeerCore) {
         self.call = call
@@ -313,11 +313,11 @@ private final class CallResponse: RPCStreamHandler {
 
     func received(message: UnsafeRawBufferPointer) {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
-        guard !isAsked, let request = try? PeerCall(decoding: message) else {
+        guard !hasRequest, let request = try? PeerCall(decoding: message) else {
             return call.fail(RPCStatus(.invalidArgument, "a malformed call"))
         }
 
-        isAsked = true
+        hasRequest = true
         let call = call
         delegate.respond(method: request.method, body: request.body, from: member) { result in
             call.eventLoop.execute { call.respond(result) }
@@ -325,7 +325,7 @@ private final class CallResponse: RPCStreamHandler {
     }
 
     func halfClosed() {
-        if !isAsked { call.fail(RPCStatus(.invalidArgument, "a call without a message")) }
+        if !hasRequest { call.fail(RPCStatus(.invalidArgument, "a call without a message")) }
     }
 
     func cancelled() {}

@@ -77,50 +77,14 @@ final class PeerLink: @unchecked Sendable {
     /// Connects to the member. Further calls do nothing.
     func start() { eventLoop.execute { if self.attempt == 0 { self.connect() } } }
 
-    /// Queues a message. Returns false when the message is dropped. `encoded` is called only if the queue has room.
-    func offer(_ message: Message, encoded: () -> Bytes) -> Bool {
-        let isBulk = MessageQueue.isBulk(message)
-        let estimate = MessageQueue.estimate(message)
-        let limits = core.limits
-        let isAdmitted = shared.withLockedValue { shared in
-            let isTaken =
-                switch shared.reach {
-                case .open, .connecting: true
-                case .down: !isBulk
-                case .stopped: false
-                }
-            if isTaken, shared.queue.admits(bytes: estimate, isBulk: isBulk, limits) {
-                shared.echo = message.echo
-                return true
-            }
-            shared.status.messagesDropped += 1
-            return false
-        }
-        guard isAdmitted else { return false }
-        let bytes = encoded()
-        guard bytes.count + MessageQueue.overheadBytes <= limits.receivedBatchBytesMax else {
-            // The receiver would refuse the message each time.
-            core.logger.error("a raft message is too large to be sent", metadata: ["bytes": "\(bytes.count)"])
-            note { $0.messagesDropped += 1 }
-            return false
-        }
-        shared.withLockedValue { shared in
-            shared.queue.append(bytes, isBulk: isBulk)
-            if shared.reach == .down {
-                shared.status.messagesDropped += UInt64(shared.queue.shed(controlMax: limits.controlMessagesKeptMax))
-            }
-        }
-        return true
-    }
-
     /// Schedules the sending of queued messages. Must be called after `offer`.
     func wake() {
-        let mustAsk = shared.withLockedValue { shared in
+        let needsDrain = shared.withLockedValue { shared in
             guard shared.reach == .open, !shared.isDrainScheduled, !shared.queue.isEmpty else { return false }
             shared.isDrainScheduled = true
             return true
         }
-        if mustAsk { eventLoop.execute { self.drain() } }
+        if needsDrain { eventLoop.execute { self.drain() } }
     }
 
     /// Connects at once instead of waiting for the next attempt, because the member has just been heard from.
@@ -137,19 +101,6 @@ final class PeerLink: @unchecked Sendable {
             self.core.forget(self)
         }
     }
-
-    var status: PeerStatus {
-        var status = shared.withLockedValue { shared in
-            var status = shared.status
-            status.queuedBytes = shared.queue.queuedBytes + shared.streamBytes
-            return status
-        }
-        status.heardSince = core.heardSince(member)
-        return status
-    }
-
-    /// Updates the values that `status` returns.
-    func note(_ change: (inout PeerStatus) -> Void) { shared.withLockedValue { change(&$0.status) } }
 
     // MARK: Connecting
 
@@ -245,7 +196,8 @@ final class PeerLink: @unchecked Sendable {
         let limits = core.limits
         // The URL that was dialled. `urls` may have changed since.
         let (url, wasConnected) = shared.withLockedValue { shared in
-            let (now, wasConnected) = (NIODeadline.now(), shared.status.isConnected)
+            let now = NIODeadline.now()
+            let wasConnected = shared.status.isConnected
             if wasConnected || shared.status.lastError == nil { shared.status.changedAt = now }
             shared.status.isConnected = false
             shared.status.lastError = reason
@@ -255,6 +207,13 @@ final class PeerLink: @unchecked Sendable {
             shared.status.messagesDropped += UInt64(shared.queue.shed(controlMax: limits.controlMessagesKeptMax))
             return (shared.status.url, wasConnected)
         }
+
+        logFailure(reason, url: url, wasConnected: wasConnected)
+        core.delegate?.unreachable(member)
+        reconnect()
+    }
+
+    private func logFailure(_ reason: String, url: String, wasConnected: Bool) {
         if wasConnected {
             core.logger.warning(
                 "peer became inactive (message send to peer failed)",
@@ -274,11 +233,16 @@ final class PeerLink: @unchecked Sendable {
                     metadata: ["remote-peer-id": "\(name)", "error": "cluster ID mismatch"])
             }
         }
-        core.delegate?.unreachable(member)
+    }
+
+    /// Dials the next URL at once. After the last URL, it starts the next round with exponential backoff.
+    private func reconnect() {
         urlIndex += 1
         if urlIndex < urls.count { return connect() }
         urlIndex = 0
         failedRounds += 1
+
+        let limits = core.limits
         let doubled = limits.backoffMin.nanoseconds << Int64(min(failedRounds - 1, 20))
         let delay = min(doubled, limits.backoffMax.nanoseconds)
         let jitter = Int64(random.next(in: 0..<max(1, Int(delay / 2))))
@@ -360,7 +324,8 @@ final class PeerLink: @unchecked Sendable {
     private func probe() {
         probeTimer.take()?.cancel()
         guard case .open(let open) = phase else { return }
-        let (sentAt, attempt) = (NIODeadline.now(), attempt)
+        let sentAt = NIODeadline.now()
+        let attempt = attempt
         sendProbe(over: open.connection) { self.probed($0, sentAt: sentAt, attempt: attempt) }
     }
 

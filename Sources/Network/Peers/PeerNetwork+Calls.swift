@@ -42,8 +42,8 @@ extension PeerNetwork {
         let connection = try await dialer.connect(url, on: group.next())
         defer { connection.close() }
 
-        let answer = try await connection.channel.unary(PeerProtocol.joinPath, body.array, deadline: .now() + timeout)
-        return answer.withUnsafeBytes { Bytes(copying: $0) }
+        let response = try await connection.channel.unary(PeerProtocol.joinPath, body.array, deadline: .now() + timeout)
+        return response.withUnsafeBytes { Bytes(copying: $0) }
     }
 
     /// Returns the cluster ID and the members from the first of `urls` that responds. Throws `unreachable` with the
@@ -65,10 +65,10 @@ extension PeerNetwork {
             }
 
             do {
-                let answer = try await connection.channel.unary(
+                let response = try await connection.channel.unary(
                     PeerProtocol.membersPath, [], deadline: .now() + timeout)
                 connection.close()
-                return try answer.withUnsafeBytes { try FetchedMembers(decoding: $0) }
+                return try response.withUnsafeBytes { try FetchedMembers(decoding: $0) }
             } catch {
                 connection.close()
                 reasons.append("\(url): \((error as? RPCStatus).map(connection.reason) ?? "\(error)")")

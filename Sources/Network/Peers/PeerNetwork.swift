@@ -12,7 +12,7 @@ package final class PeerNetwork: Sendable {
     private let core: PeerCore
     private let receiving: SnapshotReceiving
     /// The event loop of all connections. With a single loop, the response to a message is sent without waking another.
-    private let home: any EventLoop
+    private let eventLoop: any EventLoop
 
     /// Creates a network that does not listen yet. `stop()` must be called in the end, even if `start()` has thrown.
     /// Throws `configuration` if a TLS file cannot be used, or if an https URL is to be listened on without a
@@ -30,9 +30,9 @@ package final class PeerNetwork: Sendable {
         }
 
         self.configuration = configuration
-        home = group.next()
+        eventLoop = group.next()
         core = PeerCore(configuration: configuration, security: security, delegate: delegate, logger: logger)
-        receiving = SnapshotReceiving(core: core, timers: home)
+        receiving = SnapshotReceiving(core: core, timers: eventLoop)
         core.chunkThread.start()
     }
 
@@ -47,13 +47,14 @@ package final class PeerNetwork: Sendable {
     /// the URLs. Throws `listen`.
     @discardableResult
     package func start() async throws(PeerError) -> [SocketAddress] {
-        let (core, receiving) = (core, receiving)
+        let core = core
+        let receiving = receiving
         let methods = PeerProtocol.methods(configuration.limits)
         let security = core.dialer.security.listening(
             refused: { core.logRejection($0, $1) }, distrusted: { core.delegate?.distrusted($0, reason: $1) })
 
         do {
-            let server = try await GRPCServer.make(group: home, configuration: serverConfiguration) { _ in
+            let server = try await GRPCServer.make(group: eventLoop, configuration: serverConfiguration) { _ in
                 PeerDispatcher(core: core, receiving: receiving, methods: methods)
             }
             core.server.set(server)
@@ -87,7 +88,7 @@ package final class PeerNetwork: Sendable {
 
         // Waits for the callbacks that threads and connections have already scheduled.
         for link in links { try? await link.eventLoop.submit {}.get() }
-        try? await home.submit {}.get()
+        try? await eventLoop.submit {}.get()
         core.endStopping()
     }
 
@@ -147,7 +148,7 @@ package final class PeerNetwork: Sendable {
                 if let link = links[member] {
                     link.change(urls: urls)
                 } else {
-                    let link = PeerLink(core: core, member: member, urls: urls, eventLoop: home)
+                    let link = PeerLink(core: core, member: member, urls: urls, eventLoop: eventLoop)
                     links[member] = link
                     started.append(link)
                 }
@@ -204,13 +205,13 @@ package final class PeerNetwork: Sendable {
     func refuse(
         _ status: RPCStatus, _ completion: @escaping @Sendable (Result<Bytes, PeerCallFailure>) -> Void
     ) {
-        home.execute { completion(.failure(PeerCallFailure(status: status, wasSent: false))) }
+        eventLoop.execute { completion(.failure(PeerCallFailure(status: status, wasSent: false))) }
     }
 
     private func sendSnapshot(_ message: Message, _ link: PeerLink?) {
         guard let link else {
             let core = core
-            return home.execute { core.delegate?.snapshotSent(to: message.to, succeeded: false) }
+            return eventLoop.execute { core.delegate?.snapshotSent(to: message.to, succeeded: false) }
         }
         link.eventLoop.execute { link.sendSnapshot(message) }
     }

@@ -50,8 +50,9 @@ final class PeerSecurity: Sendable {
     ) -> PipelineSecurity? {
         guard let server else { return nil }
 
-        let (tls, verifiesClients) = (tls, verifiesClients)
-        let strangers = tls.admitsByKey ? AnonymousConnections() : nil
+        let tls = tls
+        let verifiesClients = verifiesClients
+        let anonymousConnections = tls.admitsByKey ? AnonymousConnections() : nil
         return PipelineSecurity(
             install: { channel in
                 let address = channel.remoteAddress?.unmapped
@@ -63,7 +64,7 @@ final class PeerSecurity: Sendable {
                 let pipeline = channel.pipeline.syncOperations
                 try pipeline.addHandler(TLSHandler(source: server))
                 try pipeline.addHandler(TLSFailureObserver(failed))
-                try strangers?.watch(channel)
+                try anonymousConnections?.watch(channel)
                 if verifiesClients {
                     try pipeline.addHandler(ClientCertificateCheck(tls) { refused(address, $0) })
                 }

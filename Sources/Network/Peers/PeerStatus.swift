@@ -31,8 +31,11 @@ package struct PeerStatus: Sendable {
     /// Since when the member has been connected in at least one direction; nil when it is not. Same as etcd's
     /// `ActiveSince`.
     package var activeSince: NIODeadline? {
-        guard isConnected else { return heardSince.flatMap { .now() < max($0, probedAt) + Self.silenceMax ? $0 : nil } }
-        return heardSince.map { min($0, changedAt) } ?? changedAt
+        if isConnected { return heardSince.map { min($0, changedAt) } ?? changedAt }
+
+        guard let heardSince else { return nil }
+        let wasHeardRecently: Bool = .now() < max(heardSince, probedAt) + Self.silenceMax
+        return wasHeardRecently ? heardSince : nil
     }
 
     /// The moving average of the round-trip time in nanoseconds, with weight 1/8 for the newest value; 0 before the

@@ -5,7 +5,8 @@ extension PeerTLS {
     /// settings would refuse this one.
     package func rehearse(host: String) throws(TLSError) {
         guard var server else { throw TLSError(.configuration, "--peer-cert-file is not given") }
-        (server.allowedCommonNames, server.allowedHostnames) = (allowedCommonNames, allowedHostnames)
+        server.allowedCommonNames = allowedCommonNames
+        server.allowedHostnames = allowedHostnames
         try TLSRehearsal.run(server: server, client: client, serverName: serverName ?? host)
     }
 }

@@ -223,12 +223,19 @@ final class SnapshotReceiving: @unchecked Sendable {
 final class SnapshotStream: RPCStreamHandler, @unchecked Sendable {
     // `@unchecked`: all variables are used on the event loop only.
 
+    private enum Phase {
+        /// The first part, which carries the raft message, has not arrived yet.
+        case awaitingOffer
+        case receivingData
+        /// The last part has arrived.
+        case ended
+    }
+
     let member: MemberID
     private let call: RPCCall
     private let core: PeerCore
     private let receiving: SnapshotReceiving
-    private var hasBegun = false
-    private var hasEnded = false
+    private var phase = Phase.awaitingOffer
     /// Bytes passed to the receiving thread and not yet processed.
     private var pendingBytes = 0
     private var isPaused = false
@@ -245,8 +252,9 @@ final class SnapshotStream: RPCStreamHandler, @unchecked Sendable {
     func received(message: UnsafeRawBufferPointer) {
         do {
             let part = try SnapshotPart(decoding: message)
-            if !hasBegun {
-                hasBegun = true
+            switch phase {
+            case .awaitingOffer:
+                phase = .receivingData
                 var message = try part.message.withUnsafeBytes { try core.configuration.decode($0) }
                 message.to = core.configuration.memberID
                 guard message.type == .snapshot, part.id != 0 else { throw PeerProtocol.Malformed() }
@@ -254,15 +262,16 @@ final class SnapshotStream: RPCStreamHandler, @unchecked Sendable {
                 // Nothing more is read until the receiving thread has accepted the snapshot.
                 pause()
                 receiving.begin(self, id: part.id, offset: part.offset, message: message)
-            } else if part.isEnd, !hasEnded {
-                hasEnded = true
+            case .receivingData where part.isEnd:
+                phase = .ended
                 receiving.end(self, offset: part.offset)
-            } else {
-                guard !hasEnded, !part.data.isEmpty else { throw PeerProtocol.Malformed() }
+            case .receivingData:
+                guard !part.data.isEmpty else { throw PeerProtocol.Malformed() }
                 pendingBytes += part.data.count
                 // Reached only if the sender's window is larger than this member's limit.
                 if pendingBytes > 2 * core.limits.snapshotWindowBytes { pause() }
                 receiving.data(self, offset: part.offset, bytes: part.data)
+            case .ended: throw PeerProtocol.Malformed()
             }
         } catch {
             receiving.gone(self)
@@ -271,7 +280,7 @@ final class SnapshotStream: RPCStreamHandler, @unchecked Sendable {
     }
 
     func halfClosed() {
-        guard !hasEnded else { return }
+        guard phase != .ended else { return }
         receiving.gone(self)
         call.fail(RPCStatus(.invalidArgument, "the snapshot's stream ended before the snapshot"))
     }
@@ -295,8 +304,8 @@ final class SnapshotStream: RPCStreamHandler, @unchecked Sendable {
         call.resumeReceiving()
     }
 
-    private func send(_ answer: SnapshotAcknowledgement) {
-        call.send(size: answer.encodedSize) { PeerProtocol.write(answer, to: $0) }
+    private func send(_ acknowledgement: SnapshotAcknowledgement) {
+        call.send(size: acknowledgement.encodedSize) { PeerProtocol.write(acknowledgement, to: $0) }
     }
 
     // MARK: Called on the receiving thread

@@ -61,7 +61,7 @@ final class SnapshotSending: @unchecked Sendable {
     private var sent: UInt64 = 0
     private var isProducing = false
     /// True if the last chunk has been produced. `produced` is then the snapshot's length.
-    private var isWhole = false
+    private var isFullyProduced = false
     private var endSent = false
     /// True if the receiver has said that it does not need the snapshot.
     private var isNotNeeded = false
@@ -89,6 +89,7 @@ final class SnapshotSending: @unchecked Sendable {
 
     private var limits: PeerLimits { core.limits }
     private var eventLoop: any EventLoop { link.eventLoop }
+    private var isFullyAcknowledged: Bool { isFullyProduced && acknowledged == produced }
 
     // MARK: Opening
 
@@ -193,23 +194,25 @@ final class SnapshotSending: @unchecked Sendable {
     // MARK: Responses of the receiver
 
     fileprivate func received(_ bytes: UnsafeRawBufferPointer, attempt: Int) {
-        guard attempt == self.attempt, let answer = try? SnapshotAcknowledgement(decoding: bytes) else { return }
+        guard attempt == self.attempt, let response = try? SnapshotAcknowledgement(decoding: bytes) else { return }
 
         switch phase {
-        case .greeting where answer.isDone && answer.consumed == acknowledged && !(isWhole && acknowledged == produced):
+        case .greeting where response.isDone && response.consumed == acknowledged && !isFullyAcknowledged:
             // The receiver already has this state. Nothing more is sent, and the receiver ends the stream.
             isNotNeeded = true
             phase = .finishing
             return
         case .greeting:
-            guard answer.consumed >= acknowledged, answer.consumed <= produced || (answer.isDone && isWhole) else {
-                return fail("the receiver wants to continue at byte \(answer.consumed), which is not available")
+            guard response.consumed >= acknowledged,
+                response.consumed <= produced || (response.isDone && isFullyProduced)
+            else {
+                return fail("the receiver wants to continue at byte \(response.consumed), which is not available")
             }
-            sent = answer.consumed
+            sent = response.consumed
             endSent = false
-            phase = answer.isDone ? .finishing : .streaming
+            phase = response.isDone ? .finishing : .streaming
         case .streaming, .finishing:
-            guard answer.consumed >= acknowledged, answer.consumed <= sent else {
+            guard response.consumed >= acknowledged, response.consumed <= sent else {
                 return fail("the receiver acknowledged bytes that were not sent")
             }
         case .opening, .dialling, .done: return
@@ -217,7 +220,7 @@ final class SnapshotSending: @unchecked Sendable {
 
         brokenSince = nil
         failedAttempts = 0
-        release(through: answer.consumed)
+        release(through: response.consumed)
         pump()
         produce()
     }
@@ -225,7 +228,7 @@ final class SnapshotSending: @unchecked Sendable {
     fileprivate func ended(_ status: RPCStatus, attempt: Int) {
         guard attempt == self.attempt else { return }
         if status.isOK {
-            guard case .finishing = phase, isNotNeeded || (acknowledged == produced && isWhole) else {
+            guard case .finishing = phase, isNotNeeded || isFullyAcknowledged else {
                 return fail("the receiver ended the stream too early")
             }
             return end(succeeded: true)
@@ -260,7 +263,7 @@ final class SnapshotSending: @unchecked Sendable {
             link.note { $0.bytesSent += UInt64(part.data.count) }
         }
 
-        guard isWhole, sent == produced, !endSent, stream.isLive else { return }
+        guard isFullyProduced, sent == produced, !endSent, stream.isLive else { return }
         endSent = true
         var part = SnapshotPart()
         part.offset = produced
@@ -312,7 +315,9 @@ final class SnapshotSending: @unchecked Sendable {
     // MARK: Making chunks
 
     private func produce() {
-        guard !isProducing, !isWhole, produced - acknowledged < UInt64(limits.snapshotWindowBytes) else { return }
+        guard !isProducing, !isFullyProduced, produced - acknowledged < UInt64(limits.snapshotWindowBytes) else {
+            return
+        }
         switch phase {
         case .done, .opening: return
         case .dialling, .greeting, .streaming, .finishing: break
@@ -320,7 +325,8 @@ final class SnapshotSending: @unchecked Sendable {
 
         isProducing = true
         let compressing = compression.decide(waitingBytes: Int(produced - sent) + (stream?.bufferedBytes ?? 0))
-        let (eventLoop, source) = (eventLoop, source)
+        let eventLoop = eventLoop
+        let source = source
         core.chunkThread.submit { state in
             let result: Result<Bytes?, any Error>
             do {
@@ -338,7 +344,7 @@ final class SnapshotSending: @unchecked Sendable {
         switch result {
         case .failure(let error): return fail("reading the image: \(error)")
         case .success(nil):
-            isWhole = true
+            isFullyProduced = true
             releaseSource()
         case .success(let bytes?):
             countChunk(isCompressed: compressing)
