@@ -51,12 +51,12 @@ struct AddressChange {
 
     /// Allows the change if no old URL leads to this member's key, every new URL does, and a majority has checked that.
     ///
-    /// - Parameter answers: the result of each dial, for each member that has responded.
-    func verdict(_ answers: [(member: ClusterMember, failures: [String])], own: MemberID, _ table: MemberTable)
+    /// - Parameter responses: the result of each dial, for each member that has responded.
+    func verdict(_ responses: [(member: ClusterMember, failures: [String])], own: MemberID, _ table: MemberTable)
         -> Verdict
     {
-        let answers = answers.filter { $0.failures.count == recorded.count + given.count }
-        for (member, failures) in answers {
+        let responses = responses.filter { $0.failures.count == recorded.count + given.count }
+        for (member, failures) in responses {
             // The holder of the key at the old address may be the original of which this member is a copy.
             if let (url, _) = zip(recorded, failures).first(where: { $1.isEmpty }) {
                 return .keep(reason: "\(url) still responds with this member's key")
@@ -66,8 +66,8 @@ struct AddressChange {
             }
         }
 
-        let agreeing = table.voters.count { id in id == own || answers.contains { $0.member.id == id } }
-        guard !answers.isEmpty, agreeing > table.voters.count / 2 else {
+        let agreeing = table.voters.count { id in id == own || responses.contains { $0.member.id == id } }
+        guard !responses.isEmpty, agreeing > table.voters.count / 2 else {
             return .keep(reason: "too few members have tried the new address")
         }
         return .record
@@ -85,7 +85,10 @@ struct AddressChange {
         let dials = urls.map { url in
             Task {
                 var tls = PeerTLS()
-                (tls.certificateFile, tls.keyFile, tls.trustedCAFile) = (pki.peerCertificate, pki.key, pki.peerRoot)
+                tls.certificateFile = pki.peerCertificate
+                tls.keyFile = pki.key
+                tls.trustedCAFile = pki.peerRoot
+
                 let group = MultiThreadedEventLoopGroup.singleton
                 return await PeerNetwork.failure(dialling: url, key: key, tls: tls, group: group)
             }

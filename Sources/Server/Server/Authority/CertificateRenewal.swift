@@ -49,15 +49,16 @@ struct CertificateRenewal: Sendable {
     /// Checks and renews the certificates until the process exits. A learner skips this until it has the CA's key.
     func start() {
         Task {
-            var due = Int64.min
+            var nextRenewal = Int64.min
             var nextCheck = NIODeadline.now()
             var hadKey = false
 
             while true {
                 try? await Task.pause(for: Self.interval)
                 let hasKey = MemberPKI.exists(pki.authorityKey)
-                if MemberPKI.now >= due || .now() >= nextCheck || hasKey != hadKey || pki.faults.current != nil {
-                    due = check()
+                let isDue = MemberPKI.now >= nextRenewal || .now() >= nextCheck
+                if isDue || hasKey != hadKey || pki.faults.current != nil {
+                    nextRenewal = check()
                     nextCheck = .now() + Self.checkInterval
                 }
                 hadKey = hasKey
@@ -72,9 +73,9 @@ struct CertificateRenewal: Sendable {
         guard MemberPKI.exists(pki.authorityKey) else { return .max }
 
         do {
-            let due = try run()
+            let nextRenewal = try run()
             pki.faults.set(nil)
-            return due
+            return nextRenewal
         } catch {
             let reason = (error as? TLSError)?.message ?? "\(error)"
             if pki.faults.set(reason) {

@@ -48,7 +48,8 @@ struct JoinPlan {
             return .refuse("this member has joined with the peer URLs \(own.peerURLs.joined(separator: ","))")
         }
 
-        if table[new.id] != nil || table.removed.contains(new.id) {
+        let isTokenUsed = table[new.id] != nil || table.removed.contains(new.id)
+        if isTokenUsed {
             return .refuse(
                 "the token was used. If this member has joined before, check that its disk is mounted. "
                     + "If it needs a token" + advice)
@@ -117,13 +118,13 @@ struct JoinPlan {
         if table[replaced]?.isLearner == true { return .remove(replaced) }
 
         let isFull = situation.learnersMax > 0 && table.learners.count >= situation.learnersMax
-        let inTheWay = table.members.filter { $0.isLearner && (isFull || shared(with: $0) != nil) }
-        let abandoned = inTheWay.first { other in
+        let blockingLearners = table.members.filter { $0.isLearner && (isFull || shared(with: $0) != nil) }
+        let abandoned = blockingLearners.first { other in
             isSilentLearner(other) && (longSilent.contains(other.id) || sharesURL(with: other) || other.key == new.key)
         }
         if let abandoned { return .remove(abandoned.id) }
 
-        guard let other = inTheWay.first else { return nil }
+        guard let other = blockingLearners.first else { return nil }
         if isSilentLearner(other) {
             return .wait(
                 "learner \(other.id) is silent, and is removed after \(Self.abandonedSeconds) seconds to make room "

@@ -30,7 +30,7 @@ struct JoinService {
     private struct Candidate {
         let token: JoinToken
         let member: ClusterMember
-        let answer: Bytes
+        let response: Bytes
         let removesPredecessor: Bool
         /// See `JoinPlan.expiry`. It is computed once, so that the token cannot expire between a removal and the
         /// addition.
@@ -49,13 +49,14 @@ struct JoinService {
     func respond(_ body: Bytes, then reply: @escaping Reply) {
         do throws(RPCStatus) {
             if let trial = JoinTrial(decoding: body) { return try respond(trial, then: reply) }
-            goOn(try candidate(body), then: reply)
+            advance(try candidate(body), then: reply)
         } catch { reply(.failure(error)) }
     }
 
     /// Refuses what a join would refuse, and a server that this member cannot dial.
     private func respond(_ trial: JoinTrial, then reply: @escaping Reply) throws(RPCStatus) {
-        let (token, url) = (trial.token, trial.peerURL)
+        let token = trial.token
+        let url = trial.peerURL
         try checkSeal(of: token, advice: "run `martletctl invite`")
 
         var member = ClusterMember(id: token.member, name: trial.name, peerURLs: [url.description], isLearner: true)
@@ -63,7 +64,7 @@ struct JoinService {
         member.key = Array(token.text.utf8)
         if token.isStoreOnly { member.role = .storeOnlyHost }
         let candidate = Candidate(
-            token: token, member: member, answer: Bytes(), removesPredecessor: true, expiry: Self.expiry(of: token))
+            token: token, member: member, response: Bytes(), removesPredecessor: true, expiry: Self.expiry(of: token))
 
         requests.linearize { [eventLoop] error in
             if let error { return reply(.failure(RPCStatus(error))) }
@@ -105,7 +106,8 @@ struct JoinService {
         try checkSeal(of: token, advice: "run `martletctl token create`")
 
         do throws(TLSError) {
-            let (name, hosts) = (CertificateRenewal.memberName, fields[4].split(separator: ",").map(String.init))
+            let name = CertificateRenewal.memberName
+            let hosts = fields[4].split(separator: ",").map(String.init)
             let end = pki.memberCertificateEnd
             let server = try pki.sign(.server, name: name, hosts: hosts, publicKey: key, until: end)
             let peer = try pki.sign(.peer, name: name, hosts: MemberPKI.hosts(of: urls), publicKey: key, until: end)
@@ -120,7 +122,7 @@ struct JoinService {
                 files.append(settings.text)
             }
             return Candidate(
-                token: token, member: member, answer: TextFields.encode(files),
+                token: token, member: member, response: TextFields.encode(files),
                 removesPredecessor: fields.dropFirst(5).contains(Self.removesPredecessor),
                 expiry: Self.expiry(of: token))
         } catch { throw RPCStatus(Self.refusal, error.message) }
@@ -128,11 +130,11 @@ struct JoinService {
 
     /// Makes one membership change after the other, and reads the current members before each.
     @inline(never)  // The optimiser would unroll the recursion.
-    private func goOn(_ candidate: Candidate, then reply: @escaping Reply) {
+    private func advance(_ candidate: Candidate, then reply: @escaping Reply) {
         let new = candidate.member
         func change(_ request: LeaderRequest, _ body: Bytes) {
             leader.send(request, body) { result in
-                if case .failure = result { reply(result) } else { goOn(candidate, then: reply) }
+                if case .failure = result { reply(result) } else { advance(candidate, then: reply) }
             }
         }
 
@@ -142,7 +144,7 @@ struct JoinService {
             case .admit:
                 logger.info(
                     "admitted a member by its token", metadata: ["member-id": "\(new.id)", "name": "\(new.name)"])
-                reply(.success(candidate.answer))
+                reply(.success(candidate.response))
             case .add: change(.memberJoin, MemberCodec.encode(new))
             case .updateURLs: change(.memberUpdate, new.id.request(peerURLs: new.peerURLs))
             case .remove(let other):

@@ -16,7 +16,7 @@ final class Joining {
     private static let timeout = TimeAmount.seconds(30)
 
     /// The member is not admitted.
-    private struct Failure: Error { let answer: AuthorityFacts.Response }
+    private struct Failure: Error { let response: AuthorityFacts.Response }
 
     let token: JoinToken
     let configuration: ServerConfiguration
@@ -44,12 +44,12 @@ final class Joining {
 
         do { try await join(publicKey: try KeyFile.publicKey(pki.key), tls, isPatient: isPatient) } catch {
             guard let failure = error as? Failure else { throw error }
-            return failure.answer
+            return failure.response
         }
         return .admitted
     }
 
-    private func refusal(_ text: String) -> Failure { Failure(answer: .refused(text)) }
+    private func refusal(_ text: String) -> Failure { Failure(response: .refused(text)) }
 
     private func join(publicKey: [UInt8], _ tls: PeerTLS, isPatient: Bool) async throws {
         if !configuration.hasGivenPeerURLs, let url = token.urls.first(where: { !$0.isLoopback }) {
@@ -65,8 +65,8 @@ final class Joining {
         ]
         if configuration.isInContainer { request.append(JoinService.inContainer) }
 
-        let (url, answer) = try await ask(TextFields.encode(request), tls, isPatient: isPatient)
-        guard let files = TextFields.decode(answer), files.count >= 3 else {
+        let (url, response) = try await ask(TextFields.encode(request), tls, isPatient: isPatient)
+        guard let files = TextFields.decode(response), files.count >= 3 else {
             throw refusal("the response of \(url) cannot be read")
         }
 
@@ -115,7 +115,7 @@ final class Joining {
             if token.isExpired, !pki.isEnrolled {
                 throw refusal("\(token.expiryText(clock: "this machine's clock")): \(reasons)")
             }
-            guard isPatient else { throw Failure(answer: .unanswered(reasons)) }
+            guard isPatient else { throw Failure(response: .unanswered(reasons)) }
 
             if reasons != logged {
                 let advice =

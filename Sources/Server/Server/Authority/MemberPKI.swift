@@ -89,7 +89,8 @@ struct MemberPKI: Sendable {
         _ role: Role, name: String, hosts: [String] = [], publicKey: [UInt8], until end: Int64
     ) throws(TLSError) -> IssuedCertificate {
         var request = CertificateRequest(commonName: name, hosts: hosts, validitySeconds: 0)
-        (request.notBefore, request.notAfter) = (0, end)
+        request.notBefore = 0
+        request.notAfter = end
         request.isForServers = role != .client
         request.isForClients = role != .server
         return try authority(of: role).sign(request, publicKey: publicKey)

@@ -35,11 +35,11 @@ struct MemberUpkeep: Sendable {
     private let requestRestart: @Sendable (RestartReason) -> Void
     private let startedAt = NIODeadline.now()
 
-    private var hasKey = false
-    private var notedPeers = ""
+    private var hasAuthorityKey = false
+    private var savedPeerURLs = ""
     private var replaced: MemberID?
     private var nextMove = NIODeadline.distantPast
-    private var nextFollowing: NIODeadline = .distantPast
+    private var nextSettingsCheck: NIODeadline = .distantPast
     private var warnings: Set<String> = []
 
     init(_ context: MemberContext, side: PeerSide, peers: PeerNetwork) {
@@ -66,7 +66,7 @@ struct MemberUpkeep: Sendable {
     private var isSettled: Bool { .now() > startedAt + Self.patience }
 
     private mutating func run(_ pki: MemberPKI) async {
-        notedPeers = pki.peers
+        savedPeerURLs = pki.peers
         replaced = pki.replaced
 
         if let member = configuration.joinToken?.member, member == stateMachine.identity.memberID,
@@ -84,7 +84,7 @@ struct MemberUpkeep: Sendable {
             if let own = table[stateMachine.identity.memberID] {
                 let others = table.members.filter { $0.id != own.id }
                 let urls = others.flatMap(\.peerURLs).joined(separator: ",")
-                if urls != notedPeers, (try? pki.write(peers: urls)) != nil { notedPeers = urls }
+                if urls != savedPeerURLs, (try? pki.write(peers: urls)) != nil { savedPeerURLs = urls }
 
                 isMoving = hasOtherAddress(own, table)
                 if isMoving { await move(own, table) }
@@ -97,7 +97,8 @@ struct MemberUpkeep: Sendable {
                 }
             }
 
-            let isBusy = !hasKey && table.members.count != 1 || isMoving && !isSettled
+            let awaitsKey = !hasAuthorityKey && table.members.count != 1
+            let isBusy = awaitsKey || (isMoving && !isSettled)
             try? await Task.pause(for: .milliseconds(isBusy ? 250 : 2000))
         }
     }
@@ -111,11 +112,12 @@ struct MemberUpkeep: Sendable {
 
     /// Returns whether the leader, which may be this member, has made the change.
     private func change(_ request: LeaderRequest, _ body: Bytes) async -> Bool {
-        let (own, kind) = (stateMachine.identity.memberID, PeerCallKind.leader(request))
+        let own = stateMachine.identity.memberID
+        let kind = PeerCallKind.leader(request)
         guard leader == own else { return await ask(leader, kind, body) != nil }
 
-        let (results, end) = AsyncStream<Bool>.makeStream()
-        side.respond(method: kind.number, body: body, from: own) { end.yield((try? $0.get()) != nil) }
+        let (results, continuation) = AsyncStream<Bool>.makeStream()
+        side.respond(method: kind.number, body: body, from: own) { continuation.yield((try? $0.get()) != nil) }
         return await results.first { _ in true } ?? false
     }
 
@@ -164,14 +166,14 @@ struct MemberUpkeep: Sendable {
 
     /// Restarts the member with the servers' settings if all of them respond, agree, and differ from this member.
     private mutating func followServers(_ pki: MemberPKI, _ table: MemberTable) async {
-        guard .now() >= nextFollowing else { return }
-        nextFollowing = .now() + Self.patience
+        guard .now() >= nextSettingsCheck else { return }
+        nextSettingsCheck = .now() + Self.patience
 
-        var answers: Set<Bytes?> = []
-        for server in table.servers { answers.insert(await ask(server, .settings)) }
-        guard answers.count == 1, let answer = answers.first ?? nil else { return }
+        var responses: Set<Bytes?> = []
+        for server in table.servers { responses.insert(await ask(server, .settings)) }
+        guard responses.count == 1, let response = responses.first ?? nil else { return }
 
-        let settings = FollowedSettings(text: String(decoding: answer.array, as: UTF8.self))
+        let settings = FollowedSettings(text: String(decoding: response.array, as: UTF8.self))
         guard let followed = settings.applied(to: configuration),
             FollowedSettings(followed) != FollowedSettings(configuration)
         else { return }
@@ -185,12 +187,12 @@ struct MemberUpkeep: Sendable {
     // MARK: The CA's key
 
     private mutating func keepKey(_ pki: MemberPKI, from others: [ClusterMember]) async {
-        if hasKey, pki.faults.current == nil, MemberPKI.exists(pki.authorityKey) { return }
+        if hasAuthorityKey, pki.faults.current == nil, MemberPKI.exists(pki.authorityKey) { return }
 
-        hasKey = (try? pki.authority(of: .peer)) != nil
-        if !hasKey { hasKey = await fetchKey(pki, from: others) }
+        hasAuthorityKey = (try? pki.authority(of: .peer)) != nil
+        if !hasAuthorityKey { hasAuthorityKey = await fetchKey(pki, from: others) }
 
-        if !hasKey, isSettled, others.isEmpty, !MemberPKI.exists(pki.authorityKey) {
+        if !hasAuthorityKey, isSettled, others.isEmpty, !MemberPKI.exists(pki.authorityKey) {
             let reason = "\(pki.authorityKey) is missing"
             if pki.faults.set(reason) {
                 logger.error("cannot renew the certificates", metadata: ["error": "\(reason)"])
@@ -231,13 +233,13 @@ struct MemberUpkeep: Sendable {
         let urls: [String] = change.urlsToRecord(by: own.id, table)
         if urls == own.peerURLs { return }
 
-        var answers: [(member: ClusterMember, failures: [String])] = []
+        var responses: [(member: ClusterMember, failures: [String])] = []
         for other in table.members where other.id != own.id {
-            let answer = await ask(other.id, .dialBack, change.request, timeout: Self.dialTimeout)
-            if let failures = answer.flatMap(TextFields.decode) { answers.append((other, failures)) }
+            let response = await ask(other.id, .dialBack, change.request, timeout: Self.dialTimeout)
+            if let failures = response.flatMap(TextFields.decode) { responses.append((other, failures)) }
         }
 
-        switch change.verdict(answers, own: own.id, table) {
+        switch change.verdict(responses, own: own.id, table) {
         case .record:
             guard await self.change(.memberUpdate, own.id.request(peerURLs: urls)) else { return }
             if urls == change.given { nextMove = .now() + Self.moveInterval }
@@ -246,7 +248,7 @@ struct MemberUpkeep: Sendable {
                 metadata: ["from": .list(own.peerURLs), "to": .list(urls)])
         case .keep(let reason):
             guard isSettled else { return }
-            if !answers.isEmpty { nextMove = .now() + Self.moveInterval }
+            if !responses.isEmpty { nextMove = .now() + Self.moveInterval }
             warnOfAddress(own, reason: reason)
         }
     }

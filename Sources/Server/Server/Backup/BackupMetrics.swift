@@ -29,8 +29,8 @@ final class BackupMetrics: MetricsSection {
 
     /// See `BackupStatus.lagSeconds`.
     var lagSeconds: Int {
-        let now = published.withLock { $0 }
-        return now.backlog.map { now.status.lagSeconds($0, at: Self.nowMilliseconds) } ?? 0
+        let current = published.withLock { $0 }
+        return current.backlog.map { current.status.lagSeconds($0, at: Self.nowMilliseconds) } ?? 0
     }
 
     var report: BackupReport {

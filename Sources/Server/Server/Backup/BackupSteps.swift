@@ -73,7 +73,8 @@ final class BackupSteps: Sendable {
     }
 
     private func member() -> BackupMember {
-        let (state, raft) = (context.stateMachine, context.status.raft)
+        let state = context.stateMachine
+        let raft = context.status.raft
         let id = state.identity.memberID
         let term = Term(raft.term.load(ordering: .relaxed))
         let numbers = state.store.numbers()
@@ -92,10 +93,10 @@ final class BackupSteps: Sendable {
         member.leader = MemberID(raft.leader.load(ordering: .relaxed))
         if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }
 
-        let published = state.published.withLock { ($0.members, $0.removed, $0.isCorrupt(id)) }
-        member.others = published.0.filter { $0.id != id }.map { BackupMember.Other(id: $0.id, name: $0.name) }
-        member.removed = published.1
-        member.isCorrupt = published.2
+        let (members, removed, isCorrupt) = state.published.withLock { ($0.members, $0.removed, $0.isCorrupt(id)) }
+        member.others = members.filter { $0.id != id }.map { BackupMember.Other(id: $0.id, name: $0.name) }
+        member.removed = removed
+        member.isCorrupt = isCorrupt
         member.isStopping = isStopped.wait(milliseconds: 0)
         return member
     }

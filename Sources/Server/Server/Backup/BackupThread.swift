@@ -11,8 +11,8 @@ import Synchronization
 /// Runs a member's `BackupTurn`. Its two lanes, snapshots and changes, each have a thread, which asks the turn for the
 /// next action and then performs it.
 ///
-/// Nothing here touches the location before the member serves, and no owner waits for these threads. So a location that is
-/// down or hangs never keeps the store from starting.
+/// Nothing here touches the location before the member serves, and no owner waits for these threads. So a location that
+/// is down or hangs never keeps the store from starting.
 final class BackupThread: Sendable {
     private struct Running {
         let steps: BackupSteps

@@ -36,7 +36,8 @@ final class BackupWorker: @unchecked Sendable {
     private let held: Held
 
     init(_ settings: BackupSettings, recipients: [AgeRecipient]) throws(ConfigurationError) {
-        let (isStopped, held) = (Latch(), Held())
+        let isStopped = Latch()
+        let held = Held()
         location = try settings.openLocation { milliseconds in
             held.image?.checkLimits()
             return isStopped.wait(milliseconds: milliseconds)
@@ -95,7 +96,13 @@ final class BackupWorker: @unchecked Sendable {
 
     private static func failure(_ error: any Error, receipt: BackupReceipt? = nil) -> BackupFailure {
         let kind: BackupFailure.Kind =
-            error is LocationFull ? .full : error is BackupUpload.Mismatch ? .mismatch : .other
+            if error is LocationFull {
+                .full
+            } else if error is BackupUpload.Mismatch {
+                .mismatch
+            } else {
+                .other
+            }
         return BackupFailure(kind, "\(error)", receipt: receipt)
     }
 

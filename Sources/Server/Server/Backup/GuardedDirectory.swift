@@ -10,7 +10,7 @@ import Synchronization
 final class GuardedDirectory: BackupLocation {
     private static let pollMilliseconds = 100
     /// A call is abandoned after this time without progress.
-    private static let patienceSeconds: UInt64 = 120
+    private static let timeoutSeconds: UInt64 = 120
     /// The timeout while the member stops. It is long enough for the last incremental file.
     private static let graceSeconds: UInt64 = 5
 
@@ -19,7 +19,7 @@ final class GuardedDirectory: BackupLocation {
         enum Phase {
             case working, wantsChunk, done
             case hasChunk(Result<Bytes?, any Error>)
-            case givenUp
+            case abandoned
         }
 
         let phase = Mutex(Phase.working)
@@ -42,7 +42,7 @@ final class GuardedDirectory: BackupLocation {
             while true {
                 let outcome: Result<Bytes?, any Error>? = phase.withLock { phase in
                     switch phase {
-                    case .givenUp: return .failure(CancellationError())
+                    case .abandoned: return .failure(CancellationError())
                     case .hasChunk(let result):
                         phase = .working
                         return result
@@ -97,15 +97,15 @@ final class GuardedDirectory: BackupLocation {
     private func perform<Value>(
         chunks next: () throws -> Bytes? = { nil }, _ body: @escaping (() throws -> Bytes?) throws -> Value
     ) throws -> Value {
-        let hang = TransferError("\(path) does not respond")
+        let timeoutError = TransferError("\(path) does not respond")
         if let stuck {
-            guard stuck.call.isDone else { throw hang }
+            guard stuck.call.isDone else { throw timeoutError }
             stuck.thread.join()
             self.stuck = nil
         }
 
         // The caller reads `result` only after it has joined the thread.
-        var result: Result<Value, any Error> = .failure(hang)
+        var result: Result<Value, any Error> = .failure(timeoutError)
         let call = Call { next in result = Result { try body(next) } }
         let thread = WorkerThread.start("martlet-folder") { call.run() }
 
@@ -118,12 +118,12 @@ final class GuardedDirectory: BackupLocation {
                 progressNanoseconds = SystemClock().now()
             }
 
-            let limitSeconds = pause(0) ? Self.graceSeconds : Self.patienceSeconds
+            let limitSeconds = pause(0) ? Self.graceSeconds : Self.timeoutSeconds
             if SystemClock().now() - progressNanoseconds > limitSeconds * 1_000_000_000 {
-                call.phase.withLock { if case .done = $0 {} else { $0 = .givenUp } }
+                call.phase.withLock { if case .done = $0 {} else { $0 = .abandoned } }
                 call.toThread.raise()
                 stuck = (call, thread)
-                throw hang
+                throw timeoutError
             }
             call.toCaller.wait(milliseconds: Self.pollMilliseconds)
         }

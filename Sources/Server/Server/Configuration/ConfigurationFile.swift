@@ -148,7 +148,8 @@ enum ConfigurationFile {
     private static func list(_ elements: [YAMLNode], _ flag: Flag) throws(ConfigurationError) -> String {
         let texts = elements.compactMap { $0.isNull ? "" : $0.text }
         guard texts.count == elements.count else { throw ConfigurationError("\(flag.name): not a list of values") }
-        if flag.name.split(separator: "-").contains("allowed"), !texts.isEmpty, texts.allSatisfy(\.isEmpty) {
+        let isAllowList = flag.name.split(separator: "-").contains("allowed")
+        if isAllowList, !texts.isEmpty, texts.allSatisfy(\.isEmpty) {
             throw ConfigurationError("\(flag.name): the list has only empty names")
         }
         return texts.joined(separator: ",")

@@ -73,7 +73,8 @@ struct DataDirectoryChoice {
     }
 
     private static func isSame(_ path: String, _ other: String) -> Bool {
-        var (first, second) = (stat(), stat())
+        var first = stat()
+        var second = stat()
         guard stat(path, &first) == 0, stat(other, &second) == 0 else { return path == other }
         return (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
     }

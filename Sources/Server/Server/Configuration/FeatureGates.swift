@@ -44,14 +44,14 @@ struct FeatureGates: Sendable {
     mutating func set(_ list: String) throws(ConfigurationError) -> [FeatureGate] {
         var gates: [FeatureGate] = []
         for part in list.split(separator: ",") {
-            let pieces = part.split(separator: "=", maxSplits: 1).map(\.trimmed)
-            guard pieces.count == 2 else {
+            let nameAndValue = part.split(separator: "=", maxSplits: 1).map(\.trimmed)
+            guard nameAndValue.count == 2 else {
                 throw ConfigurationError("missing bool value for \(part): write GATE=true or GATE=false")
             }
-            guard let gate = FeatureGate(rawValue: pieces[0]) else {
-                throw ConfigurationError("unrecognized feature gate: \(pieces[0])")
+            guard let gate = FeatureGate(rawValue: nameAndValue[0]) else {
+                throw ConfigurationError("unrecognized feature gate: \(nameAndValue[0])")
             }
-            guard let value = Flag.truth(of: pieces[1]) else {
+            guard let value = Flag.truth(of: nameAndValue[1]) else {
                 throw ConfigurationError("invalid value of \(part): use true or false")
             }
 

@@ -42,13 +42,14 @@ extension Flag {
         text.split(separator: ",").map { part in
             var url = part.trimmed
             // Only HTTP URLs are changed, because the path of a Unix socket has no host or port.
-            let pieces = url.split(separator: "/", omittingEmptySubsequences: false)
-            guard pieces.count >= 3, ["http:", "https:"].contains(where: pieces[0].lowercased().hasSuffix) else {
+            let components = url.split(separator: "/", omittingEmptySubsequences: false)
+            guard components.count >= 3, ["http:", "https:"].contains(where: components[0].lowercased().hasSuffix)
+            else {
                 return url
             }
 
-            if pieces[2].hasPrefix(":") { url.insert(contentsOf: emptyHost, at: pieces[2].startIndex) }
-            if pieces.count == 4, pieces[3].isEmpty { url.removeLast() }
+            if components[2].hasPrefix(":") { url.insert(contentsOf: emptyHost, at: components[2].startIndex) }
+            if components.count == 4, components[3].isEmpty { url.removeLast() }
             return url
         }.joined(separator: ",")
     }

@@ -25,8 +25,10 @@ enum FlagTable {
 
     /// Returns the flag name that is closest to a misspelled `name`, within an edit distance of three.
     static func suggestion(for name: String, among flags: [Flag] = all) -> String? {
-        let candidates = flags.map { ($0.name, editDistance($0.name, name)) }
-        return candidates.min { $0.1 < $1.1 }.flatMap { $0.1 <= min(3, name.utf8.count / 2) ? $0.0 : nil }
+        let candidates = flags.map { (name: $0.name, distance: editDistance($0.name, name)) }
+        guard let closest = candidates.min(by: { $0.distance < $1.distance }) else { return nil }
+
+        return closest.distance <= min(3, name.utf8.count / 2) ? closest.name : nil
     }
 
     private static let member: [Flag] = [

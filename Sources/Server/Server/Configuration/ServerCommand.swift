@@ -60,6 +60,14 @@ extension ServerCommand {
             return
         }
 
+        self = .run(try Self.memberConfiguration(given: given, environment: environment, readFile: readFile))
+    }
+
+    /// Merges the flags, the environment and the configuration file, and validates the result.
+    private static func memberConfiguration(
+        given: [Setting], environment: [String: String],
+        readFile: (String) throws(ConfigurationError) -> [(name: String, value: String)]
+    ) throws(ConfigurationError) -> ServerConfiguration {
         var configuration = ServerConfiguration()
         let flags = given.filter { FlagTable.flag($0.name) != nil }
         var variableNotes: [String] = []
@@ -112,7 +120,7 @@ extension ServerCommand {
         try configuration.validate()
         try choice.settle(&configuration)
         try configuration.adoptVolatileSettings(given: Set(applied.map(\.name)))
-        self = .run(configuration)
+        return configuration
     }
 
     /// Reads the words after `gateway`. Flags may stand before and after `start`.

@@ -22,7 +22,14 @@ extension ServerConfiguration {
             return try refuseLostFiles(in: directory)
         }
 
-        let cause = createsAuthority ? "--cluster-init" : joinToken != nil ? "--join" : files.folder
+        let cause: String =
+            if createsAuthority {
+                "--cluster-init"
+            } else if joinToken != nil {
+                "--join"
+            } else {
+                files.folder
+            }
         try refuseConflicts(with: cause)
 
         // The default URLs change from http to https.
@@ -45,11 +52,19 @@ extension ServerConfiguration {
         if initialAdvertisePeerURLs.isEmpty { throw ConfigurationError("--initial-advertise-peer-urls is empty") }
 
         if !initialCluster.isEmpty { notes.append("--initial-cluster has no effect with \(cause)") }
-        (initialCluster, initialClusterState) = ("", .new)
-        (certificateFile, keyFile, trustedCAFile) = (files.serverCertificate, files.key, files.root)
+        initialCluster = ""
+        initialClusterState = .new
+
+        certificateFile = files.serverCertificate
+        keyFile = files.key
+        trustedCAFile = files.root
         clientCertificateAuth = true
-        (peerTLS.certificateFile, peerTLS.keyFile) = (files.peerCertificate, files.key)
-        (peerTLS.trustedCAFile, peerTLS.clientCertificateAuth) = (files.peerRoot, true)
+
+        peerTLS.certificateFile = files.peerCertificate
+        peerTLS.keyFile = files.key
+        peerTLS.trustedCAFile = files.peerRoot
+        peerTLS.clientCertificateAuth = true
+
         files.hasOwnPeerURLs = createsAuthority || hasGivenPeerURLs
         pki = files
     }

@@ -14,8 +14,8 @@ extension ServerConfiguration {
         let needsNoCertificate = listenPeerURLs.contains { !$0.isLocal && !($0.isSecure && verifiesPeers) }
         if needsNoCertificate { return .noCertificate }
 
-        guard verifiesPeers, listenPeerURLs.contains(where: \.isSecure), peerTLS.allowedCommonNames.isEmpty,
-            peerTLS.allowedHostnames.isEmpty,
+        let acceptsAnyName = peerTLS.allowedCommonNames.isEmpty && peerTLS.allowedHostnames.isEmpty
+        guard verifiesPeers, listenPeerURLs.contains(where: \.isSecure), acceptsAnyName,
             (try? TLSRehearsal.trusts(peerTLS.trustedCAFile, authoritiesOf: trustedCAFile)) == true
         else { return nil }
         return .sharedAuthority

@@ -117,9 +117,9 @@ final class DiscoveryClient {
         let request = AuthenticateRequest(name: Bytes(utf8: name), password: Bytes(utf8: password)).encoded()
 
         do throws(RPCStatus) {
-            let answer = try await channel.unary(
+            let body = try await channel.unary(
                 RPCPath("/etcdserverpb.Auth/Authenticate"), request.array, deadline: deadline)
-            let response = answer.withUnsafeBytes { try? AuthenticateResponse(decoding: $0) }
+            let response = body.withUnsafeBytes { try? AuthenticateResponse(decoding: $0) }
             return response.map { String(decoding: $0.token.array, as: UTF8.self) }
         } catch {
             guard error.code == .failedPrecondition else { throw error }

@@ -58,7 +58,8 @@ struct TokenDiscovery {
                 continue
             }
 
-            if members.count == size, Set(members.map { $0.value.prefix { $0 != "=" } }).count == size {
+            let names = Set(members.map { $0.value.prefix { $0 != "=" } })
+            if members.count == size, names.count == size {
                 return members.map(\.value).joined(separator: ",")
             }
 

@@ -39,8 +39,12 @@ struct ClientListeners {
     static func open(
         _ context: MemberContext, ports: ClientPorts, peers: PeerNetwork, random: inout PRNG
     ) async throws -> ClientListeners {
-        let (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
-        let (server, metrics, status) = (ports.server, ports.metrics, context.status)
+        let configuration = context.configuration
+        let stateMachine = context.stateMachine
+        let inboxes = context.inboxes
+        let status = context.status
+        let server = ports.server
+        let metrics = ports.metrics
         let collector = MetricsCollector(
             configuration: configuration, stateMachine: stateMachine, peers: peers, status: status, metrics: metrics,
             logQueue: context.logQueue, carry: ports.carry)
@@ -117,18 +121,19 @@ struct ClientListeners {
         _ configuration: ServerConfiguration, _ stateMachine: StateMachine, _ logger: Logger,
         _ onServing: @escaping @Sendable () -> Void
     ) {
-        let (server, first) = (ports.server, loops[0])
+        let server = ports.server
+        let firstLoop = loops[0]
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
 
-        first.eventLoop.execute {
+        firstLoop.eventLoop.execute {
             let publication = Publication(
                 stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs,
                 key: configuration.pki?.keyDigest ?? [])
-            let stateToFound: StateMachine? = configuration.backup.isOn ? stateMachine : nil
+            let stateToBootstrap: StateMachine? = configuration.backup.isOn ? stateMachine : nil
             let peerURLs = configuration.initialAdvertisePeerURLs.map(\.description).sorted()
 
             Publisher(
-                publication: publication, requests: first.value.requests, stateToFound: stateToFound,
+                publication: publication, requests: firstLoop.value.requests, stateToBootstrap: stateToBootstrap,
                 lonePeerURLs: configuration.pki?.hasOwnPeerURLs == true ? peerURLs : nil, stateMachine: stateMachine
             ) {
                 server.beginAccepting()

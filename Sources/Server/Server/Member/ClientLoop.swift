@@ -62,11 +62,19 @@ final class ClientLoop {
         _ context: MemberContext, inbox: LoopInbox, identities: RequestIdentities, random: PRNG, peers: PeerNetwork,
         collector: MetricsCollector, activity: LoopActivity?
     ) {
-        let (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
-        let (status, metrics, tokens) = (context.status, context.metrics, context.flags.tokens)
-        let (logger, failStop) = (context.logger, context.failStop)
-        let (store, identity) = (stateMachine.store, stateMachine.identity)
-        let (raft, applied, disks) = (status.raft, status.applied, status.disks)
+        let configuration = context.configuration
+        let stateMachine = context.stateMachine
+        let inboxes = context.inboxes
+        let status = context.status
+        let metrics = context.metrics
+        let tokens = context.flags.tokens
+        let logger = context.logger
+        let failStop = context.failStop
+        let store = stateMachine.store
+        let identity = stateMachine.identity
+        let raft = status.raft
+        let applied = status.applied
+        let disks = status.disks
 
         let alarms = ActiveAlarms(stateMachine: stateMachine, disks: disks)
         let version = ClusterVersion(stateMachine: stateMachine)
@@ -168,12 +176,15 @@ final class ClientLoop {
     private static func makeWatches(
         _ context: MemberContext, _ inbox: LoopInbox, _ work: LongWork, _ reads: LoopReads, _ random: PRNG
     ) -> LoopWatches {
-        let (configuration, stateMachine, status) = (context.configuration, context.stateMachine, context.status)
+        let configuration = context.configuration
+        let status = context.status
         var options = WatchConfiguration()
         options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
         options.fragmentBytesMax = configuration.maxRequestBytes + (512 << 10)
 
-        let (store, identity, raft) = (stateMachine.store, stateMachine.identity, status.raft)
+        let store = context.stateMachine.store
+        let identity = context.stateMachine.identity
+        let raft = status.raft
         return LoopWatches(
             inbox: inbox, work: work, store: store, reads: reads, configuration: options, applied: status.applied,
             random: random

@@ -56,28 +56,29 @@ final class IdentityMonitor: Sendable {
     }
 
     /// This member's current description of itself.
-    var standing: MemberIntroduction {
-        let (machine, raft) = (context.stateMachine, context.status.raft)
+    var introduction: MemberIntroduction {
+        let machine = context.stateMachine
+        let raft = context.status.raft
         // These two values are read before the members, so that the list of members is at least as recent.
         let leadsAlone: Bool = raft.servesReadsLocally.load(ordering: .acquiring)
         let index = LogIndex(context.status.applied.appliedIndex.load(ordering: .acquiring))
         let state: PublishedState = machine.published.withLock { $0 }
 
-        var standing = MemberIntroduction(
+        var introduction = MemberIntroduction(
             ofThisProcess: Membership(
                 clusterID: machine.identity.clusterID, memberID: machine.identity.memberID,
                 bootstrap: machine.bootstrap.load(ordering: .acquiring),
                 members: state.members.isEmpty ? recovery.firstMembers : state.members))
-        standing.index = index
-        standing.removed = state.removed
-        standing.leader = MemberID(raft.leader.load(ordering: .relaxed))
-        standing.cluster.hasLeader = standing.leader != .none
-        standing.cluster.hasData = !isEmpty
-        standing.ancestors = ancestors
-        standing.isBeside = isBeside
-        standing.isAlone = leadsAlone && state.members.count == 1
-        standing.origin = recovery.origin
-        return standing
+        introduction.index = index
+        introduction.removed = state.removed
+        introduction.leader = MemberID(raft.leader.load(ordering: .relaxed))
+        introduction.cluster.hasLeader = introduction.leader != .none
+        introduction.cluster.hasData = !isEmpty
+        introduction.ancestors = ancestors
+        introduction.isBeside = isBeside
+        introduction.isAlone = leadsAlone && state.members.count == 1
+        introduction.origin = recovery.origin
+        return introduction
     }
 
     /// See `PeerDelegate.isEmpty`.
@@ -114,7 +115,7 @@ final class IdentityMonitor: Sendable {
     /// See `PeerDelegate.mayLend(to:)`.
     func mayLend(to peer: MemberID) -> Bool {
         guard let network = running.withLock({ $0?.network }) else { return false }
-        return duplicates.mayLend(to: peer, over: network, as: standing)
+        return duplicates.mayLend(to: peer, over: network, as: introduction)
     }
 
     // MARK: Callers
@@ -123,7 +124,7 @@ final class IdentityMonitor: Sendable {
     func called(by caller: PeerCaller) {
         let theirs = Membership(
             clusterID: caller.clusterID, memberID: caller.member, bootstrap: caller.bootstrap, members: [])
-        if !standing.cluster.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
+        if !introduction.cluster.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
         callBack(theirs, at: caller.urls.map(\.description), expected: caller.called)
     }
 
@@ -139,12 +140,12 @@ final class IdentityMonitor: Sendable {
         }
 
         let urls: [String] = other.cluster.own?.peerURLs ?? []
-        let own: MemberIntroduction = standing
-        var place: String = urls.first ?? "an unknown address"
+        let own: MemberIntroduction = introduction
+        var location: String = urls.first ?? "an unknown address"
         // A copy of this member names this member's own URL, so only its source address identifies it.
-        if let address, own.cluster.own?.peerURLs.contains(place) == true { place = address }
+        if let address, own.cluster.own?.peerURLs.contains(location) == true { location = address }
 
-        if met(other, at: place, contact) == .strangers, contact == .anonymous {
+        if handleIntroduction(other, at: location, contact) == .strangers, contact == .anonymous {
             return .failure(RPCStatus(.permissionDenied, "the caller has no certificate"))
         }
 
@@ -156,7 +157,7 @@ final class IdentityMonitor: Sendable {
     /// Dials the URLs of an unknown caller, because a caller's own claim is not enough to stop a member. This is needed
     /// only if this member runs alone and may be stale, or if it may have missed the addition of its leader.
     private func callBack(_ caller: Membership, at urls: [String], expected: MemberID) {
-        let own: MemberIntroduction = standing
+        let own: MemberIntroduction = introduction
         let isPeer: Bool =
             caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
         guard !isPeer, own.isAlone || !own.knowsLeader else { return }
@@ -170,21 +171,21 @@ final class IdentityMonitor: Sendable {
     /// other's connections, and the process that is not at the recorded address must stop.
     func connectionBroke() {
         checks.run(.ownAddress) { [self] in
-            for url in standing.cluster.own?.peerURLs ?? [] where await dial(url) { return }
+            for url in introduction.cluster.own?.peerURLs ?? [] where await dial(url) { return }
         }
     }
 
     /// Handles a peer that refuses this member because the peer was restored. Release 0.5 reveals its ancestors only
     /// through this refusal. The link has already verified the peer's key at its URL.
     func bootstrapRestored(_ id: MemberID) {
-        let own: MemberIntroduction = standing
+        let own: MemberIntroduction = introduction
         guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
             return
         }
 
         var other = MemberIntroduction(Membership(clusterID: 0, memberID: id, members: []))
         other.ancestors = [own.history]
-        met(other, at: url, .dialled(url, key: member.key, expected: .none))
+        handleIntroduction(other, at: url, .dialled(url, key: member.key, expected: .none))
     }
 
     // MARK: Rounds
@@ -192,7 +193,7 @@ final class IdentityMonitor: Sendable {
     /// Exchanges introductions with the peers, with any process at this member's own URLs, and with the members from
     /// before a restore or `--force-new-cluster`.
     private func meetAll(_ peers: PeerNetwork) async {
-        let cluster: Membership = standing.cluster
+        let cluster: Membership = introduction.cluster
         let linked: [MemberID] = peers.statuses().filter(\.isConnected).map(\.member)
         let recorded: [String] = cluster.members.flatMap(\.peerURLs)
         let former: [String] = FormerPeers.urls(in: context.configuration.directory.log, SystemFileSystem())
@@ -215,22 +216,23 @@ final class IdentityMonitor: Sendable {
 
     private func meet(_ member: ClusterMember, over peers: PeerNetwork) async {
         let response: Bytes? = try? await peers.call(
-            to: member.id, method: PeerCallKind.meet.number, body: standing.encoded, timeout: PeerQuestions.joinTimeout)
+            to: member.id, method: PeerCallKind.meet.number, body: introduction.encoded,
+            timeout: PeerQuestions.joinTimeout)
         guard let other = response.flatMap(MemberIntroduction.init(decoding:)) else { return }
 
-        duplicates.checkResponse(other, to: standing)
-        if met(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
+        duplicates.checkResponse(other, to: introduction)
+        if handleIntroduction(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
     }
 
     /// Exchanges introductions with the process at a URL. Returns whether a member has responded.
     @discardableResult
     private func dial(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
-        let found = await questions.meet(at: url, as: standing, expected: expected, isAnonymous: isFormer)
+        let found = await questions.meet(at: url, as: introduction, expected: expected, isAnonymous: isFormer)
         guard let (other, contact) = found else { return false }
 
         if other.process == MemberIntroduction.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
-        if contact.isDialled { duplicates.checkResponse(other, to: standing) }
-        if met(other, at: url, contact) == .together { learnMembers(of: other) }
+        if contact.isDialled { duplicates.checkResponse(other, to: introduction) }
+        if handleIntroduction(other, at: url, contact) == .together { learnMembers(of: other) }
         return true
     }
 
@@ -238,8 +240,10 @@ final class IdentityMonitor: Sendable {
 
     /// Acts on another member's introduction. This member's own is built only now, so that it is not the older one.
     @discardableResult
-    private func met(_ other: MemberIntroduction, at place: String, _ contact: Meeting.Contact) -> Meeting {
-        let own: MemberIntroduction = standing
+    private func handleIntroduction(_ other: MemberIntroduction, at location: String, _ contact: Meeting.Contact)
+        -> Meeting
+    {
+        let own: MemberIntroduction = introduction
         let meeting: Meeting = .between(own, and: other, contact)
         if meeting == .together, contact != .anonymous { duplicates.compare(own, with: other) }
 
@@ -249,10 +253,10 @@ final class IdentityMonitor: Sendable {
         case .givesWay(.superseded): context.requestRestart(.superseded)
         case .givesWay(.outgrown): context.requestRestart(.outgrown)
         case .givesWay(.displaced(let cluster)): context.requestRestart(.met(cluster))
-        case .split(let kinship): report(other, kinship, at: place)
+        case .split(let kinship): report(other, kinship, at: location)
         case .together, .strangers, .apart:
             // A caller can name any URL, so an unrelated caller cannot clear the suspicion of a split.
-            if meeting != .strangers || contact.isDialled { context.metrics.start.forgetRival(at: place) }
+            if meeting != .strangers || contact.isDialled { context.metrics.start.forgetRival(at: location) }
         }
         return meeting
     }
@@ -261,7 +265,7 @@ final class IdentityMonitor: Sendable {
     /// would never catch up. With join tokens, `MemberUpkeep` does this instead, because only a member with a recorded
     /// key can vouch for the keys of others.
     private func learnMembers(of peer: MemberIntroduction) {
-        let own: MemberIntroduction = standing
+        let own: MemberIntroduction = introduction
         guard context.configuration.pki == nil, !own.knowsLeader, !own.cluster.others.isEmpty,
             peer.cluster.members.contains(where: { $0.id == own.cluster.memberID })
         else { return }
@@ -269,9 +273,9 @@ final class IdentityMonitor: Sendable {
         running.withLock { $0 }?.learn(peer.cluster.members)
     }
 
-    private func report(_ other: MemberIntroduction, _ kinship: Meeting.ClusterRelation, at place: String) {
+    private func report(_ other: MemberIntroduction, _ kinship: Meeting.ClusterRelation, at location: String) {
         let name: String = other.cluster.own?.name.nonEmpty ?? "member \(other.cluster.memberID)"
-        let rival = SplitClusterMember(name: name, place: place, kinship: kinship.rawValue)
+        let rival = SplitClusterMember(name: name, place: location, kinship: kinship.rawValue)
 
         // Members of one cluster can name different leaders until the election timer of the stale member expires.
         let patience = TimeAmount.milliseconds(3 * Int64(max(1000, context.configuration.electionMilliseconds)))

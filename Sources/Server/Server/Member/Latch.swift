@@ -14,12 +14,12 @@ final class Latch: Sendable {
     /// Waits until the latch is open or the timeout expires. Returns whether the latch is open.
     @discardableResult
     func wait(milliseconds: Int) -> Bool {
-        let end = Self.now() + milliseconds
+        let deadline = Self.now() + milliseconds
         // A signal can have spurious wake-ups.
         while !isOpen.load(ordering: .acquiring) {
-            let left = end - Self.now()
-            guard left > 0 else { return false }
-            signal.wait(milliseconds: left)
+            let remaining = deadline - Self.now()
+            guard remaining > 0 else { return false }
+            signal.wait(milliseconds: remaining)
         }
         return true
     }

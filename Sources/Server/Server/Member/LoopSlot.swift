@@ -18,7 +18,7 @@ final class LoopSlot: RPCDispatcher {
     private static let heldBytesMax = 16 << 20
     private static let reason = "this member is replacing its store"
 
-    private struct Held {
+    private struct HeldRequest {
         let bytes: Int
         let timer: Scheduled<Void>
         let resume: (any RPCDispatcher) -> Void
@@ -28,11 +28,11 @@ final class LoopSlot: RPCDispatcher {
     private let access: HTTPAccess
     private let carry: RetainedCounters
     /// The time for which a request is held. It equals the timeout of clients' requests.
-    private let patience: TimeAmount
+    private let holdTimeout: TimeAmount
     private var makeResponder: Responders?
     private var responders: [String: any HTTPResponder] = [:]
     /// The waiting requests, keyed by their sequence number of arrival.
-    private var held: [Int: Held] = [:]
+    private var held: [Int: HeldRequest] = [:]
     private var arrivals = 0
     private var heldBytes = 0
 
@@ -40,7 +40,7 @@ final class LoopSlot: RPCDispatcher {
         self.eventLoop = eventLoop
         self.carry = carry
         access = HTTPAccess(configuration)
-        patience = .milliseconds(5000 + 2 * Int64(configuration.electionMilliseconds))
+        holdTimeout = .milliseconds(5000 + 2 * Int64(configuration.electionMilliseconds))
     }
 
     /// Passes all requests to these services, beginning with those that are held.
@@ -52,7 +52,8 @@ final class LoopSlot: RPCDispatcher {
 
     /// Releases the services, and fails their open calls. Clients retry those calls on the same connections.
     func empty(_ server: GRPCServer) {
-        (makeResponder, responders) = (nil, [:])
+        makeResponder = nil
+        responders = [:]
         server.endCalls(on: eventLoop, with: RPCStatus(.stopped))
         server.replaceDispatcher(on: eventLoop, by: self)
     }
@@ -63,15 +64,15 @@ final class LoopSlot: RPCDispatcher {
         guard held.count < Self.heldRequestsMax, heldBytes + bytes <= Self.heldBytesMax else { return refuse() }
 
         let number = arrivals
-        let timer = eventLoop.assumeIsolated().scheduleTask(in: patience) { [self] in
+        let timer = eventLoop.assumeIsolated().scheduleTask(in: holdTimeout) { [self] in
             if take(number) != nil { refuse() }
         }
-        held[number] = Held(bytes: bytes, timer: timer, resume: resume)
+        held[number] = HeldRequest(bytes: bytes, timer: timer, resume: resume)
         arrivals += 1
         heldBytes += bytes
     }
 
-    private func take(_ number: Int) -> Held? {
+    private func take(_ number: Int) -> HeldRequest? {
         guard let request = held.removeValue(forKey: number) else { return nil }
         request.timer.cancel()
         heldBytes -= request.bytes
@@ -107,9 +108,9 @@ final class LoopSlot: RPCDispatcher {
     // MARK: Plain HTTP
 
     /// The responder for the connections of a listener.
-    func responder(listener: String) -> any HTTPResponder { Entrance(slot: self, listener: listener) }
+    func responder(listener: String) -> any HTTPResponder { ListenerResponder(slot: self, listener: listener) }
 
-    private final class Entrance: HTTPResponder {
+    private final class ListenerResponder: HTTPResponder {
         private let slot: LoopSlot
         private let listener: String
 
@@ -137,8 +138,10 @@ final class LoopSlot: RPCDispatcher {
         let redirect = PathRedirect.response(to: request)
         if redirect == nil, let responder = current(listener) { return responder.respond(to: request, reply: reply) }
 
-        if let answer = redirect ?? respondWithoutServices(request) {
-            if listener == ClientListeners.ListenerName.metrics || access.admits(request, reply) { reply.send(answer) }
+        if let response = redirect ?? respondWithoutServices(request) {
+            if listener == ClientListeners.ListenerName.metrics || access.admits(request, reply) {
+                reply.send(response)
+            }
             return
         }
 
@@ -161,10 +164,10 @@ final class LoopSlot: RPCDispatcher {
             return HTTPResponse(status: 503, text: "[-]store failed: \(Self.reason)\nreadyz check failed\n")
         case "health":
             // Older manifests of kubeadm use this query as their liveness probe.
-            let isGood = query.isTrue("serializable")
+            let isHealthy = query.isTrue("serializable")
             return HTTPResponse(
-                status: isGood ? 200 : 503, contentType: "application/json",
-                text: HTTPEndpoints.healthText(isGood ? nil : Self.reason))
+                status: isHealthy ? 200 : 503, contentType: "application/json",
+                text: HTTPEndpoints.healthText(isHealthy ? nil : Self.reason))
         case "console", "version":
             // A repair can take longer than a request is held.
             guard let repair = carry.repair.withLock({ $0 }) else { return nil }

@@ -22,20 +22,20 @@ final class MemberContext: Sendable {
     let requestRestart: @Sendable (RestartReason) -> Void
 
     init(
-        _ configuration: ServerConfiguration, _ core: MemberParts, _ lasting: RestartState, _ logger: Logger,
+        _ configuration: ServerConfiguration, _ core: MemberParts, _ restartState: RestartState, _ logger: Logger,
         _ logQueue: LogQueue, requestRestart: @escaping @Sendable (RestartReason) -> Void
     ) {
-        let inboxes = Inboxes(loops: lasting.ports.group.makeIterator().map { LoopInbox(eventLoop: $0) })
+        let inboxes = Inboxes(loops: restartState.ports.group.makeIterator().map { LoopInbox(eventLoop: $0) })
         self.configuration = configuration
         self.inboxes = inboxes
         self.logger = logger
         self.logQueue = logQueue
         self.requestRestart = requestRestart
 
-        flags = lasting.flags
+        flags = restartState.flags
         stateMachine = core.stateMachine
         status = MemberStatus(applied: AppliedStatus(AppliedView(core.stateMachine)))
-        metrics = lasting.ports.metrics
+        metrics = restartState.ports.metrics
         alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
         failStop = FailStop(configuration, log: logQueue)
         readers = ReaderPools(store: core.stateMachine.store, failStop: failStop)

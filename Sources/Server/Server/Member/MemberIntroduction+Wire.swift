@@ -20,8 +20,8 @@ extension MemberIntroduction {
     }
 
     /// Returns nil if the response cannot be decoded.
-    init?(_ answer: MetPeer.Response) {
-        switch answer {
+    init?(_ response: MetPeer.Response) {
+        switch response {
         case .standing(let bytes): self.init(decoding: bytes)
         case .members(let fetched):
             guard let members = MemberList.decode(fetched.members) else { return nil }
@@ -38,11 +38,11 @@ extension MemberIntroduction {
 
     /// Returns nil if the bytes are not such a message.
     init?(decoding bytes: Bytes) {
-        guard let standing = try? bytes.withUnsafeBytes(Self.read), standing.cluster.memberID != .none else {
+        guard let introduction = try? bytes.withUnsafeBytes(Self.read), introduction.cluster.memberID != .none else {
             return nil
         }
 
-        self = standing
+        self = introduction
         cluster.hasLeader = leader != .none
         history = Ancestor.history(clusterID: cluster.clusterID, bootstrap: cluster.bootstrap)
     }
@@ -66,26 +66,26 @@ extension MemberIntroduction {
     }
 
     private static func read(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> MemberIntroduction? {
-        var standing = MemberIntroduction(Membership(clusterID: 0, memberID: .none, members: []))
+        var introduction = MemberIntroduction(Membership(clusterID: 0, memberID: .none, members: []))
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {
-            case .varint(1): standing.cluster.clusterID = try reader.uint64()
-            case .varint(2): standing.cluster.memberID = MemberID(try reader.uint64())
+            case .varint(1): introduction.cluster.clusterID = try reader.uint64()
+            case .varint(2): introduction.cluster.memberID = MemberID(try reader.uint64())
             case .bytes(3):
                 guard let members = MemberList.decode(Bytes(copying: try reader.bytes())) else { return nil }
-                standing.cluster.members = members
-            case .varint(4): standing.cluster.bootstrap = try reader.uint64()
-            case .varint(5): standing.process = try reader.uint64()
-            case .varint(6): standing.cluster.hasData = try !reader.bool()
-            case .varint(7): standing.leader = MemberID(try reader.uint64())
-            case .varint(8): standing.removed.append(MemberID(try reader.uint64()))
-            case .varint(9): standing.ancestors.append(try reader.uint64())
-            case .varint(10): standing.isBeside = try reader.bool()
-            case .varint(11): standing.index = LogIndex(try reader.uint64())
+                introduction.cluster.members = members
+            case .varint(4): introduction.cluster.bootstrap = try reader.uint64()
+            case .varint(5): introduction.process = try reader.uint64()
+            case .varint(6): introduction.cluster.hasData = try !reader.bool()
+            case .varint(7): introduction.leader = MemberID(try reader.uint64())
+            case .varint(8): introduction.removed.append(MemberID(try reader.uint64()))
+            case .varint(9): introduction.ancestors.append(try reader.uint64())
+            case .varint(10): introduction.isBeside = try reader.bool()
+            case .varint(11): introduction.index = LogIndex(try reader.uint64())
             default: try reader.skip(tag)
             }
         }
-        return standing
+        return introduction
     }
 }

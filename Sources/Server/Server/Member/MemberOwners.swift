@@ -26,7 +26,8 @@ final class MemberOwners: Sendable {
         _ context: MemberContext, _ opened: OpenedMember, backups: BackupThread?, group: any EventLoopGroup,
         seed: UInt64
     ) throws {
-        let (configuration, stateMachine) = (context.configuration, context.stateMachine)
+        let configuration = context.configuration
+        let stateMachine = context.stateMachine
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         backups?.prepare(stateMachine, context.inboxes)
@@ -43,8 +44,13 @@ final class MemberOwners: Sendable {
         comparesAtStart =
             repair.isRepaired
             || configuration.featureGates[.initialCorruptCheck] && StartComparison.isDue(after: opened.core.recovery)
-        (self.context, self.peers, self.backups) = (context, peers, backups)
-        (self.group, self.side, self.repair) = (group, side, repair)
+        self.context = context
+        self.peers = peers
+        self.backups = backups
+        self.group = group
+        self.side = side
+        self.repair = repair
+
         repair.adopt(peers: peers, records: hashCheck(of: .records))
     }
 
@@ -55,16 +61,16 @@ final class MemberOwners: Sendable {
     }
 
     /// Publishes the member in its cluster, and then serves clients. A member without a store waits for its snapshot.
-    func join(through front: ClientListeners, then onServing: @escaping @Sendable () -> Void) {
-        side.adopt(monitor: front.monitor)
+    func join(through listeners: ClientListeners, then onServing: @escaping @Sendable () -> Void) {
+        side.adopt(monitor: listeners.monitor)
         guard !context.status.applied.isJoining else {
             return context.logger.info(
                 "waiting for a snapshot from the cluster: clients are served once it has arrived")
         }
 
-        side.adopt(loop: front.loops[0])
+        side.adopt(loop: listeners.loops[0])
         let join: @Sendable () -> Void = { [context, backups, repair, peers] in
-            front.join(context.configuration, context.stateMachine, context.logger) {
+            listeners.join(context.configuration, context.stateMachine, context.logger) {
                 backups?.start(context, peers: peers)
                 repair.noteServing()
                 onServing()

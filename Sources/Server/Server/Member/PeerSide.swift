@@ -30,7 +30,7 @@ final class PeerSide: PeerDelegate {
     private let nonce: UInt64
     private let inboxes: Inboxes
     /// The only members that a joining member knows before its snapshot.
-    private let founders: [ClusterMember]
+    private let initialMembers: [ClusterMember]
     private let logger: Logger
     private let requestRestart: @Sendable (RestartReason) -> Void
     private let consistency: ConsistencyCheck
@@ -49,12 +49,16 @@ final class PeerSide: PeerDelegate {
     private let hasSnapshot = Atomic<Bool>(false)
 
     init(_ context: MemberContext, _ opened: OpenedMember, repair: RepairMonitor, timers: any EventLoop) {
-        (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
-        (raft, logger, requestRestart) = (context.status.raft, context.logger, context.requestRestart)
+        configuration = context.configuration
+        stateMachine = context.stateMachine
+        inboxes = context.inboxes
+        raft = context.status.raft
+        logger = context.logger
+        requestRestart = context.requestRestart
         backend = opened.backend
         backups = context.metrics.backups
         consistency = ConsistencyCheck(context, repair: repair)
-        founders = opened.core.recovery.firstMembers
+        initialMembers = opened.core.recovery.firstMembers
         nonce = opened.options.replica.nonce
         self.repair = repair
         identityMonitor = IdentityMonitor(context, opened, group: timers)
@@ -102,7 +106,7 @@ final class PeerSide: PeerDelegate {
     func publishMembers(to network: PeerNetwork, listed: [ClusterMember] = []) {
         laterMembers.withLock { later in
             let state = stateMachine.published.withLock { $0 }
-            var members = state.members.isEmpty ? founders : state.members
+            var members = state.members.isEmpty ? initialMembers : state.members
             let known = members.count
             for member in listed + later where !state.removed.contains(member.id) {
                 if !members.contains(where: { $0.id == member.id }) { members.append(member) }
@@ -221,7 +225,7 @@ final class PeerSide: PeerDelegate {
     var hasLeader: Bool { raft.leader.load(ordering: .relaxed) != 0 }
 
     func wasRestored(fromCluster clusterID: UInt64, bootstrap: UInt64) -> Bool {
-        identityMonitor.standing.ends(Ancestor.history(clusterID: clusterID, bootstrap: bootstrap))
+        identityMonitor.introduction.ends(Ancestor.history(clusterID: clusterID, bootstrap: bootstrap))
     }
 
     func bootstrapRestored(_ member: MemberID) { identityMonitor.bootstrapRestored(member) }
@@ -250,7 +254,7 @@ final class PeerSide: PeerDelegate {
 
     func membersBytes() -> Bytes {
         let members = stateMachine.published.withLock { $0.members }
-        return MemberList.encode(members.isEmpty ? founders : members)
+        return MemberList.encode(members.isEmpty ? initialMembers : members)
     }
 
     // MARK: Snapshots
@@ -362,7 +366,8 @@ extension ServerConfiguration {
     /// authenticate, but callers of the peer port do not.
     func showsWritersToPeers(isAuthEnabled: Bool) -> Bool {
         let checksPeers = peerTLS.clientCertificateAuth && !peerTLS.isAutomatic && listenPeerURLs.allSatisfy(\.isSecure)
-        return checksPeers || trustedCAFile.isEmpty && !isAuthEnabled
+        let admitsAnonymousClients = trustedCAFile.isEmpty && !isAuthEnabled
+        return checksPeers || admitsAnonymousClients
     }
 }
 

@@ -12,7 +12,7 @@ struct Publisher {
     let requests: LoopRequests
     /// Set if the cluster's bootstrap ID must be known before the member serves, because backup chains are named after
     /// it.
-    let stateToFound: StateMachine?
+    let stateToBootstrap: StateMachine?
     /// The peer URLs that the member records for itself if it is alone; nil to keep the stored ones.
     var lonePeerURLs: [String]?
     let stateMachine: StateMachine
@@ -47,7 +47,9 @@ struct Publisher {
     /// A cluster's first request determines its bootstrap ID. A single member has proposed no request yet, so it
     /// publishes its attributes again.
     private func bootstrapAndServe() {
-        guard let state = stateToFound, state.bootstrap.load(ordering: .acquiring) == 0 else { return onPublished() }
+        guard let state = stateToBootstrap, state.bootstrap.load(ordering: .acquiring) == 0 else {
+            return onPublished()
+        }
         let members = state.published.withLock { $0.members }
         guard let own = members.first(where: { $0.id == state.identity.memberID }) else { return onPublished() }
 

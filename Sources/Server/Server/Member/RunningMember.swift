@@ -48,8 +48,8 @@ package final class RunningMember: Sendable {
     package let peerAddresses: [SocketAddress]
 
     private let owners: MemberOwners
-    private let front: ClientListeners
-    private let remains: RestartState
+    private let listeners: ClientListeners
+    private let restartState: RestartState
     /// The periodic checks run as long as they are held.
     private let hashChecks: [StoredHashCheck]
     /// Runs `MemberUpkeep`.
@@ -61,20 +61,21 @@ package final class RunningMember: Sendable {
 
     /// Opens the listeners of a member whose owners run, and begins its periodic work.
     private init(
-        _ owners: MemberOwners, _ remains: RestartState, lock: DirectoryLock?, random: inout PRNG,
+        _ owners: MemberOwners, _ restartState: RestartState, lock: DirectoryLock?, random: inout PRNG,
         onServing: @escaping @Sendable () -> Void
     ) async throws {
         peerAddresses = try await PeerSide.start(owners.peers)
-        front = try await ClientListeners.open(
-            owners.context, ports: remains.ports, peers: owners.peers, random: &random)
-        owners.join(through: front, then: onServing)
+        listeners = try await ClientListeners.open(
+            owners.context, ports: restartState.ports, peers: owners.peers, random: &random)
+        owners.join(through: listeners, then: onServing)
         hashChecks = owners.startHashChecks()
         upkeep = owners.startUpkeep()
 
-        (stateMachine, inboxes) = (owners.context.stateMachine, owners.context.inboxes)
-        addresses = front.addresses
+        stateMachine = owners.context.stateMachine
+        inboxes = owners.context.inboxes
+        addresses = listeners.addresses
         self.owners = owners
-        self.remains = remains
+        self.restartState = restartState
         self.lock = lock
     }
 
@@ -96,7 +97,7 @@ package final class RunningMember: Sendable {
     ///
     /// - Parameters:
     ///   - lock: the data directory's lock, if the caller holds it and keeps it longer than this member lives.
-    ///   - earlier: what the member has left that ran before in this process.
+    ///   - earlier: the state that the previous run of the member in this process has left.
     ///   - onServing: called once, when the member has joined its cluster and serves clients; on an event loop, perhaps
     ///     before this function returns. Never called on a member that stops before.
     ///   - onRestartRequest: called, perhaps more than once, when the member is to be stopped; on any thread.
@@ -107,37 +108,38 @@ package final class RunningMember: Sendable {
         logQueue: LogQueue,
         onServing: @escaping @Sendable () -> Void, onRestartRequest: @escaping @Sendable (RestartReason) -> Void
     ) async throws -> RunningMember {
-        let held = try lock ?? StoreDirectory.lock(configuration)
-        let ownLock = lock == nil ? held : nil
+        let heldLock = try lock ?? StoreDirectory.lock(configuration)
+        let ownLock = lock == nil ? heldLock : nil
 
         let loops: Int = configuration.eventLoops > 0 ? configuration.eventLoops : EventLoops.count()
         let group = earlier?.ports.group ?? MultiThreadedEventLoopGroup(numberOfThreads: loops)
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
 
         // If the start fails, the `catch` clause stops whatever these two variables hold by then.
-        var (ports, running): (ClientPorts?, MemberOwners?) = (earlier?.ports, nil)
+        var ports: ClientPorts? = earlier?.ports
+        var running: MemberOwners?
         do {
-            let lasting = if let earlier { earlier } else { try await RestartState(configuration, group, logger) }
-            ports = lasting.ports
+            let inherited = if let earlier { earlier } else { try await RestartState(configuration, group, logger) }
+            ports = inherited.ports
             let backups =
-                earlier == nil ? lasting.flags.backups : try BackupThread(configuration, logger: logger)
+                earlier == nil ? inherited.flags.backups : try BackupThread(configuration, logger: logger)
 
             let seed: UInt64 = random.next()
             let (owners, backend) = try await StartThread.run { () -> (MemberOwners, LMDBBackend) in
                 var random = PRNG(seed: seed)
-                let opened = try StartSteps(configuration, lock: held, after: lasting, logger: logger)
+                let opened = try StartSteps(configuration, lock: heldLock, after: inherited, logger: logger)
                     .run(random: &random)
                 opened.report(configuration, to: logger)
 
                 let context = MemberContext(
-                    configuration, opened.core, lasting, logger, logQueue, requestRestart: onRestartRequest)
+                    configuration, opened.core, inherited, logger, logQueue, requestRestart: onRestartRequest)
                 let owners = try MemberOwners(context, opened, backups: backups, group: group, seed: random.next())
                 return (owners, opened.backend)
             }
             running = owners
 
-            let remains = RestartState(flags: lasting.flags, ports: lasting.ports, backend: backend)
-            return try await RunningMember(owners, remains, lock: ownLock, random: &random, onServing: onServing)
+            let restartState = RestartState(flags: inherited.flags, ports: inherited.ports, backend: backend)
+            return try await RunningMember(owners, restartState, lock: ownLock, random: &random, onServing: onServing)
         } catch {
             await running?.stopThreads()
             await ports?.server.shutdown(gracePeriod: .zero)
@@ -152,7 +154,7 @@ package final class RunningMember: Sendable {
     /// - Parameter beforeExit: the process exits next, so a store whose disk hangs may be left open.
     package func stop(beforeExit: Bool = false) async {
         await beginStop()
-        await front.ports.server.shutdown(gracePeriod: Self.gracePeriod)
+        await listeners.ports.server.shutdown(gracePeriod: Self.gracePeriod)
 
         let isClosed = await owners.stopThreads(storeMilliseconds: beforeExit ? Self.closingMilliseconds : nil)
         owners.backups?.stop()
@@ -161,27 +163,27 @@ package final class RunningMember: Sendable {
                 "stopped without closing the store, whose disk is too slow: the next start applies the log again")
         }
 
-        await front.finish()
-        try? await front.ports.group.shutdownGracefully()
+        await listeners.finish()
+        try? await listeners.ports.group.shutdownGracefully()
         lock?.release()
         context.logger.info("stopped")
     }
 
     /// Stops like `stop`, but leaves the ports open for the member that starts next in this process.
     package func suspend(for reason: RestartReason) async -> RestartState {
-        var remains = remains
+        var restartState = restartState
         if case .snapshotReceived(let index) = reason {
-            remains.snapshotFields = ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]
-            context.logger.info("applying snapshot", metadata: remains.snapshotFields)
+            restartState.snapshotFields = ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]
+            context.logger.info("applying snapshot", metadata: restartState.snapshotFields)
         }
 
         await beginStop()
-        await front.withdraw()
+        await listeners.withdraw()
         await owners.stopThreads()
         owners.backups?.stop()
-        await front.finish()
+        await listeners.finish()
 
-        remains.life =
+        restartState.life =
             switch reason {
             // The store may have reached a later entry meanwhile. The next start then removes the snapshot.
             case .snapshotReceived(let index): index > stateMachine.store.appliedIndex ? .snapshotReceived : .handled
@@ -194,7 +196,7 @@ package final class RunningMember: Sendable {
             case .nobodyHasData: .nobodyHasData
             case .signal, .removed, .calledRemoved, .settingsChanged: .handled
             }
-        return remains
+        return restartState
     }
 
     private func beginStop() async {
@@ -208,7 +210,8 @@ package final class RunningMember: Sendable {
     /// Waits until another member leads, if this one leads and there are others. The replica thread transfers the
     /// leadership.
     private func handOver() async {
-        let (raft, configuration) = (context.status.raft, context.configuration)
+        let raft = context.status.raft
+        let configuration = context.configuration
         let own = stateMachine.identity.memberID.rawValue
         let hasOthers = stateMachine.published.withLock { $0.table.voters.count } > 1
         guard hasOthers, raft.leader.load(ordering: .relaxed) == own else { return }

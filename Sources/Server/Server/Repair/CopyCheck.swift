@@ -64,11 +64,11 @@ final class CopyCheck: Sendable {
             switch verdict {
             case .confirmed: confirm()
             case .open: break
-            case .outvotes(let others): others.forEach(accuse)
-            case .wrong: if !repair() { accuse(own) }
+            case .outvotes(let others): others.forEach(raiseCorruptAlarm)
+            case .wrong: if !repair() { raiseCorruptAlarm(own) }
             case .contested(let others):
                 report(contestedBy: others)
-                if !wasContested { accuse(own) }
+                if !wasContested { raiseCorruptAlarm(own) }
             }
         }
     }
@@ -89,7 +89,7 @@ final class CopyCheck: Sendable {
         }
     }
 
-    private func accuse(_ member: MemberID) {
+    private func raiseCorruptAlarm(_ member: MemberID) {
         logger.error("Detected store hash mismatch", metadata: ["member": "\(member)"])
         alarms.propose(AlarmProposal(.raise, Alarm(member: member, kind: .corrupt)))
     }

@@ -25,7 +25,7 @@ struct LogRecovery {
     func run() async {
         var nextReport: NIODeadline = .now() + .seconds(3)
         var isOverridden = false
-        let folder: ino_t? = logFolder
+        let initialInode: ino_t? = logDirectoryInode
         if raft.isRecovering.load(ordering: .acquiring) {
             logger.warning("recovering: this member has lost its log, and does not vote until it has caught up")
         }
@@ -41,7 +41,7 @@ struct LogRecovery {
             }
 
             // Deleting the marker must not end the recovery. A log directory that was replaced does not get the marker.
-            if !isOverridden, logFolder == folder { try? configuration.lostLog.restoreMarker() }
+            if !isOverridden, logDirectoryInode == initialInode { try? configuration.lostLog.restoreMarker() }
 
             if .now() >= nextReport {
                 nextReport = .now() + Self.reportInterval
@@ -52,9 +52,9 @@ struct LogRecovery {
     }
 
     /// The inode of the log's directory. It changes if the directory is replaced while the member runs.
-    private var logFolder: ino_t? {
-        var about = stat()
-        return stat(configuration.directory.log, &about) == 0 ? about.st_ino : nil
+    private var logDirectoryInode: ino_t? {
+        var fileStatus = stat()
+        return stat(configuration.directory.log, &fileStatus) == 0 ? fileStatus.st_ino : nil
     }
 
     private func reportAcceptance() {
@@ -99,8 +99,8 @@ struct LogRecovery {
             try configuration.lostLog.endRecovery()
             if isOverridden { return }
 
-            let room = try SystemFileSystem().freeBytes(configuration.directory.log)
-            if room < LostLog.roomBytesMin { try configuration.lostLog.removeOldLog() }
+            let freeBytes = try SystemFileSystem().freeBytes(configuration.directory.log)
+            if freeBytes < LostLog.roomBytesMin { try configuration.lostLog.removeOldLog() }
             logger.warning("recovered: this member votes again; check this machine's disk")
         } catch { logger.error("recovered, but the next start will recover again", metadata: ["error": "\(error)"]) }
     }

@@ -45,7 +45,8 @@ final class RepairMonitor: Sendable {
 
     /// - Parameter attempt: the result of the repair before this start; nil if there was none.
     init(_ context: MemberContext, attempt: Bool?) {
-        let (configuration, stateMachine) = (context.configuration, context.stateMachine)
+        let configuration = context.configuration
+        let stateMachine = context.stateMachine
         let identity = stateMachine.identity
         let stored = RepairNote(reading: configuration).flatMap {
             $0.clusterID == identity.clusterID && $0.memberID == identity.memberID ? $0 : nil
@@ -64,7 +65,10 @@ final class RepairMonitor: Sendable {
     }
 
     func adopt(peers: PeerNetwork, records: StoredHashCheck) {
-        state.withLock { ($0.peers, $0.records) = (peers, records) }
+        state.withLock { state in
+            state.peers = peers
+            state.records = records
+        }
     }
 
     /// Call this when the member has caught up and serves clients.
@@ -102,10 +106,10 @@ final class RepairMonitor: Sendable {
         updateNote()
 
         let alarm = Alarm(member: stateMachine.identity.memberID, kind: .corrupt)
-        let isAccused = stateMachine.published.withLock { $0.alarms.contains(alarm) }
+        let hasAlarm = stateMachine.published.withLock { $0.alarms.contains(alarm) }
         let now = NIODeadline.now()
-        let (clears, records): (Bool, StoredHashCheck?) = state.withLock { state in
-            guard isAccused else {
+        let (clearsAlarm, records): (Bool, StoredHashCheck?) = state.withLock { state in
+            guard hasAlarm else {
                 state.comparisons = 0
                 return (false, nil)
             }
@@ -116,11 +120,12 @@ final class RepairMonitor: Sendable {
             guard mayRepair, state.comparisons < Self.comparisonsMax, now >= state.nextComparison else {
                 return (false, nil)
             }
-            (state.comparisons, state.nextComparison) = (state.comparisons + 1, now + Self.comparisonInterval)
+            state.comparisons += 1
+            state.nextComparison = now + Self.comparisonInterval
             return (false, state.records)
         }
 
-        if clears, !copy.isContested { alarms.propose(AlarmProposal(.clear, alarm)) }
+        if clearsAlarm, !copy.isContested { alarms.propose(AlarmProposal(.clear, alarm)) }
         records?.compare { [self] in if case .differs = $0 { noteDifference() } }
     }
 
@@ -135,7 +140,8 @@ final class RepairMonitor: Sendable {
 
             var note = state.note
             // While the log is being replayed, the bootstrap ID may not be known yet.
-            (note.members, note.bootstrap) = (members, bootstrap == 0 ? note.bootstrap : bootstrap)
+            if bootstrap != 0 { note.bootstrap = bootstrap }
+            note.members = members
             note.ageRepairs()
             guard note != state.note else { return }
 

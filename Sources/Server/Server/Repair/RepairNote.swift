@@ -52,14 +52,16 @@ struct RepairNote: Equatable {
     }
 
     static func remove(_ configuration: ServerConfiguration) throws {
-        let (files, path) = (SystemFileSystem(), Self.path(configuration))
+        let files = SystemFileSystem()
+        let path = Self.path(configuration)
         guard try files.exists(path) else { return }
         try files.remove(path)
         try files.syncDirectory(parentDirectory(of: path))
     }
 
     func write(_ configuration: ServerConfiguration) throws {
-        let (files, path) = (SystemFileSystem(), Self.path(configuration))
+        let files = SystemFileSystem()
+        let path = Self.path(configuration)
         let numbers = [clusterID, memberID.rawValue, bootstrap].map { Int64(bitPattern: $0) } + repairTimes
         let body = LeaderRequest.pack(numbers).array + MemberList.encode(members).array
 

@@ -19,8 +19,8 @@ import Synchronization
 /// Replaces the store of a stopped member by another member's image. `RepairRules` makes the decisions.
 ///
 /// The member connects to its peers, takes no part in Raft, and asks one after the other for a snapshot. The old store
-/// stays in place until the image is verified and durable, and is then kept as `db.damaged`. After a crash the next start
-/// finds the old store or none, and begins again. Any thread.
+/// stays in place until the image is verified and durable, and is then kept as `db.damaged`. After a crash the next
+/// start finds the old store or none, and begins again. Any thread.
 final class StoreRepair: AbsentMember {
     private static let pollMilliseconds: UInt64 = 50
     private static let askInterval = TimeAmount.milliseconds(500)
@@ -56,12 +56,14 @@ final class StoreRepair: AbsentMember {
     /// - Parameter patience: the longest wait for a transfer to begin; nil to wait for ever.
     /// - Returns: false if no transfer has begun in that time. The store is then unchanged.
     func run(reason: String, patience: TimeAmount?, tls: PeerTLS, _ ports: ClientPorts) async throws -> Bool {
-        let (group, carry) = (ports.group, ports.carry)
+        let group = ports.group
+        let carry = ports.carry
         carry.repair.withLock { $0 = RepairProgress() }
         defer { carry.repair.withLock { $0 = nil } }
         logger.error("repairing the store from another member", metadata: ["reason": "\(reason)"])
 
-        let (files, layout) = (SystemFileSystem(), configuration.layout)
+        let files = SystemFileSystem()
+        let layout = configuration.layout
         try files.createDirectoryAndParents(layout.snap)
         // If space is short, the damaged store of the previous repair is removed now. This repair would overwrite it
         // anyway.
@@ -96,13 +98,17 @@ final class StoreRepair: AbsentMember {
     private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ carry: RetainedCounters) async -> Result<
         LogIndex, StartError
     >? {
-        let (start, others) = (NIODeadline.now(), note.others)
-        var (nextAsk, nextReport, turn) = (start + .milliseconds(100), start + Self.reportInterval, 0)
-        var answers: [String: Logger.MetadataValue] = [:]
+        let start = NIODeadline.now()
+        let others = note.others
+        var nextAsk = start + .milliseconds(100)
+        var nextReport = start + Self.reportInterval
+        var turn = 0
+        var responses: [String: Logger.MetadataValue] = [:]
 
         while true {
             try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
-            let (current, now) = (state.withLock { $0 }, NIODeadline.now())
+            let current = state.withLock { $0 }
+            let now = NIODeadline.now()
             if let outcome = current.outcome { return outcome }
 
             let obstacle = current.receivedBytes == nil ? IncomingStore.obstacle(configuration.layout) : nil
@@ -114,7 +120,7 @@ final class StoreRepair: AbsentMember {
                 } else if let obstacle {
                     logger.error("the repair waits for its disk", metadata: ["reason": "\(obstacle)"])
                 } else {
-                    logger.warning("the repair waits for a healthy member to send its store", metadata: answers)
+                    logger.warning("the repair waits for a healthy member to send its store", metadata: responses)
                 }
             }
 
@@ -128,14 +134,16 @@ final class StoreRepair: AbsentMember {
                 let body = LeaderRequest.pack([Int64(rules.indexMin.rawValue)])
                 _ = try await peers.call(
                     to: member, method: PeerCallKind.repair.number, body: body, timeout: .seconds(5))
-                answers["\(member)"] = "has agreed"
-            } catch { answers["\(member)"] = "\(error.message)" }
+                responses["\(member)"] = "has agreed"
+            } catch { responses["\(member)"] = "\(error.message)" }
             nextAsk = .now() + Self.askInterval
         }
     }
 
     private func install() throws {
-        let (files, layout) = (SystemFileSystem(), configuration.layout)
+        let files = SystemFileSystem()
+        let layout = configuration.layout
+
         var note = note
         note.countRepair()
         try note.write(configuration)

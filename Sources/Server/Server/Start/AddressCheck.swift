@@ -18,7 +18,12 @@ enum AddressCheck {
             guard case .tcp(let host, let port) = url.address else { continue }
 
             let isEverywhere = ["", "0.0.0.0", "::"].contains(host)
-            let text = host == "localhost" ? "127.0.0.1" : isEverywhere ? "0.0.0.0" : host
+            var text = host
+            if host == "localhost" {
+                text = "127.0.0.1"
+            } else if isEverywhere {
+                text = "0.0.0.0"
+            }
             guard let address = try? SocketAddress(ipAddress: text, port: port),
                 !isFree(address, reusesPort: configuration.reusesPort)
             else { continue }

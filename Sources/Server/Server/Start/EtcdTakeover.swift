@@ -45,9 +45,15 @@ enum EtcdTakeover {
 
         guard let opened = try open(configuration) else { throw StartError("etcd runs on \(directory): stop it first") }
         defer { withExtendedLifetime(opened) {} }
-        let (source, store) = (opened.source, opened.source.store)
-        var (records, bytes) = (0, 0)
-        try store.forEachRecord { record, _ in (records, bytes) = (records + 1, bytes + record.count) }
+        let source = opened.source
+        let store = source.store
+
+        var records = 0
+        var bytes = 0
+        try store.forEachRecord { record, _ in
+            records += 1
+            bytes += record.count
+        }
 
         let counts = store.counts
         var text = """
@@ -75,7 +81,8 @@ enum EtcdTakeover {
         guard let opened = try open(configuration) else { return false }
         for fault in try OwnCertificates.check(configuration, opened.source) { logger.warning("\(fault)") }
 
-        let (copyStart, sizeBytes) = (clock.now(), opened.source.store.sizeBytes)
+        let copyStart = clock.now()
+        let sizeBytes = opened.source.store.sizeBytes
         func report(copiedBytes: Int) {
             var metadata: Logger.Metadata = ["copied-bytes": "\(copiedBytes)", "db-size-bytes": "\(sizeBytes)"]
             let elapsed = Double(clock.now() - copyStart) / 1e9
@@ -118,10 +125,11 @@ enum EtcdTakeover {
     /// Throws if `--data-dir` is not given and only etcd's default directory has data. Martlet's default differs, so
     /// the member would start empty and ignore that data.
     private static func refuseDefaultOfEtcd(_ configuration: ServerConfiguration) throws {
-        let (files, other) = (SystemFileSystem(), configuration.name + ".etcd")
-        guard configuration.dataDirectory.isEmpty, try files.isDirectory(other),
+        let files = SystemFileSystem()
+        let etcdDefault = configuration.name + ".etcd"
+        guard configuration.dataDirectory.isEmpty, try files.isDirectory(etcdDefault),
             try configuration.directory.content() == .nothing
         else { return }
-        throw StartError("etcd's default data directory \(other) exists: name it or another one with --data-dir")
+        throw StartError("etcd's default data directory \(etcdDefault) exists: name it or another one with --data-dir")
     }
 }

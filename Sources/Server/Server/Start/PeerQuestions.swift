@@ -36,7 +36,7 @@ final class PeerQuestions: Sendable {
     /// Returns the cluster that the flags would bootstrap, and the clusters that its other members report.
     ///
     /// - Throws: `StartError`, `ConfigurationError`.
-    func askNamedPeers() async throws -> (proposed: Membership, answers: StartFacts.Responses) {
+    func askNamedPeers() async throws -> (proposed: Membership, responses: StartFacts.Responses) {
         let complete: ServerConfiguration = try await Discovery.complete(configuration, group: group, logger: logger)
         try await NIOThreadPool.singleton.runIfActive { try complete.validateFirstStart() }
         let cluster = try InitialCluster(parsing: complete.effectiveInitialCluster)
@@ -45,40 +45,40 @@ final class PeerQuestions: Sendable {
         // As in etcd, the URLs in --initial-cluster identify this member. The advertised URLs may be defaults.
         let urls: [ServerURL] = cluster.urls(of: complete.name) ?? []
 
-        var answers = StartFacts.Responses()
+        var responses = StartFacts.Responses()
         if complete.initialClusterState == .existing {
             guard !others.isEmpty else {
                 throw StartError("--initial-cluster-state existing: --initial-cluster names no other member to ask")
             }
-            answers = await askInTurn(others)
+            responses = await askInTurn(others)
         } else {
             // All members are asked, because some of them may have lost their data too.
-            answers.clusters = await fetchAll(others.map { [$0] })
+            responses.clusters = await fetchAll(others.map { [$0] })
         }
 
         // This member can have a different ID in each reported cluster.
-        for (position, answer) in answers.clusters.enumerated() {
-            answers.clusters[position].memberID = try await NIOThreadPool.singleton.runIfActive {
+        for (position, response) in responses.clusters.enumerated() {
+            responses.clusters[position].memberID = try await NIOThreadPool.singleton.runIfActive {
                 // A member keeps its ID when its URLs change.
                 let isInitialMember: Bool =
-                    complete.initialClusterState == .new && answer.clusterID == proposed.clusterID
-                    && answer.members.contains { $0.id == proposed.memberID }
-                return isInitialMember ? proposed.memberID : Self.member(at: urls, among: answer.members)?.id ?? .none
+                    complete.initialClusterState == .new && response.clusterID == proposed.clusterID
+                    && response.members.contains { $0.id == proposed.memberID }
+                return isInitialMember ? proposed.memberID : Self.member(at: urls, among: response.members)?.id ?? .none
             }
         }
-        return (proposed, answers)
+        return (proposed, responses)
     }
 
     /// Queries one URL after the other, until a member with data responds. Its response is the first in the result.
     private func askInTurn(_ urls: [ServerURL]) async -> StartFacts.Responses {
         var clusters: [Membership] = []
-        var troubles: [String] = []
+        var failures: [String] = []
         for url in urls where clusters.first?.hasData != true {
             do { clusters.insert(try await fetch([url], timeout: Self.joinTimeout).cluster, at: 0) } catch {
-                troubles.append("\(error)")
+                failures.append("\(error)")
             }
         }
-        return StartFacts.Responses(clusters, trouble: troubles.joined(separator: "; "))
+        return StartFacts.Responses(clusters, trouble: failures.joined(separator: "; "))
     }
 
     /// Returns the cluster that the flags would bootstrap, with the IDs that all initial members derive alike.
@@ -117,16 +117,16 @@ final class PeerQuestions: Sendable {
     func askCallers(as proposed: Membership) async throws -> StartFacts.Responses {
         try await listening(as: proposed) { listener in
             let deadline: NIODeadline = .now() + Self.listeningTime
-            var answers = StartFacts.Responses()
-            while !answers.clusters.contains(where: \.hasData), .now() < deadline {
+            var responses = StartFacts.Responses()
+            while !responses.clusters.contains(where: \.hasData), .now() < deadline {
                 try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
                 for caller in listener.takeCallers() {
-                    do { answers.clusters.append(try await ask(caller)) } catch { answers.trouble = "\(error)" }
+                    do { responses.clusters.append(try await ask(caller)) } catch { responses.trouble = "\(error)" }
                 }
                 // If this member has lost the cluster's CA with its directory, its peers fail at the TLS handshake.
-                if configuration.pki != nil, let rejection = listener.rejection { answers.trouble = rejection }
+                if configuration.pki != nil, let rejection = listener.rejection { responses.trouble = rejection }
             }
-            return answers
+            return responses
         }
     }
 
@@ -165,7 +165,8 @@ final class PeerQuestions: Sendable {
         let isAnonymous: Bool = isAnonymous && tls.admitsByKey
         var unchecked = PeerTLS()
         unchecked.isAutomatic = true
-        (unchecked.minimumVersion, unchecked.maximumVersion) = (tls.minimumVersion, tls.maximumVersion)
+        unchecked.minimumVersion = tls.minimumVersion
+        unchecked.maximumVersion = tls.maximumVersion
         unchecked.cipherSuites = tls.cipherSuites
 
         do {
@@ -175,7 +176,8 @@ final class PeerQuestions: Sendable {
             guard let other = MemberIntroduction(peer.answer) else { return nil }
 
             // In a cluster that identifies members by their keys, a response without a key proves nothing.
-            if isAnonymous || tls.admitsByKey && peer.key.isEmpty { return (other, .anonymous) }
+            let lacksKey: Bool = tls.admitsByKey && peer.key.isEmpty
+            if isAnonymous || lacksKey { return (other, .anonymous) }
             return (other, .dialled(text, key: tls.admitsByKey ? peer.key : [], expected: expected))
         } catch {
             guard tls.admitsByKey, !isAnonymous, (error as? RPCStatus)?.code == .unauthenticated else { return nil }
@@ -194,17 +196,17 @@ final class PeerQuestions: Sendable {
 
     private func fetch(
         _ urls: [ServerURL], timeout: TimeAmount
-    ) async throws -> (cluster: Membership, answer: FetchedMembers) {
-        let answer = try await PeerNetwork.fetchMembers(from: urls, tls: tls, timeout: timeout, group: group)
-        guard let members = MemberList.decode(answer.members) else {
+    ) async throws -> (cluster: Membership, response: FetchedMembers) {
+        let response = try await PeerNetwork.fetchMembers(from: urls, tls: tls, timeout: timeout, group: group)
+        guard let members = MemberList.decode(response.members) else {
             throw StartError("the response of another member cannot be read")
         }
 
         var cluster = Membership(
-            clusterID: answer.clusterID, memberID: .none, bootstrap: answer.bootstrap, members: members)
-        cluster.hasData = !answer.isEmpty
-        cluster.hasLeader = answer.hasLeader
-        return (cluster, answer)
+            clusterID: response.clusterID, memberID: .none, bootstrap: response.bootstrap, members: members)
+        cluster.hasData = !response.isEmpty
+        cluster.hasLeader = response.hasLeader
+        return (cluster, response)
     }
 
     /// Queries all peers concurrently, each at its URLs. Returns the responses in the order of the peers.
@@ -214,9 +216,9 @@ final class PeerQuestions: Sendable {
                 tasks.addTask { (position, try? await self.fetch(urls, timeout: Self.probeTimeout).cluster) }
             }
 
-            var answers = [Membership?](repeating: nil, count: peers.count)
-            for await (position, answer) in tasks { answers[position] = answer }
-            return answers.compactMap { $0 }
+            var responses = [Membership?](repeating: nil, count: peers.count)
+            for await (position, response) in tasks { responses[position] = response }
+            return responses.compactMap { $0 }
         }
     }
 

@@ -22,7 +22,10 @@ extension ServerConfiguration {
         options.syncsEntries = !unsafeNoFsync
 
         options.store.hashesCompactions = true
-        if FileAccessCheck.isStrict { (options.store.tailBytesKept, options.store.cacheBytesMax) = (0, 0) }
+        if FileAccessCheck.isStrict {
+            options.store.tailBytesKept = 0
+            options.store.cacheBytesMax = 0
+        }
         options.store.verifiedAtOpeningBytesMax = 32 << 20
 
         options.replica.firstContext = WallClock.nanoseconds()
@@ -34,7 +37,8 @@ extension ServerConfiguration {
         options.leases.ttlSecondsMin = Int64((electionMilliseconds * 3 / 2 + 999) / 1000)
         // Only leases of at least 15 seconds are deferred. Shorter ones serve locks and sessions, which need exact
         // times.
-        (options.leases.deferredSecondsMin, options.leases.deferralNanoseconds) = (15, 4_000_000_000)
+        options.leases.deferredSecondsMin = 15
+        options.leases.deferralNanoseconds = 4_000_000_000
         return options
     }
 

@@ -28,10 +28,10 @@ package enum ServerMain {
         LMDBDamage.handle { FailStop(configuration, log: queue).reading($0) }
 
         TaskThreads.start()
-        let (ends, life) = AsyncStream<RestartReason>.makeStream()
+        let (stopReasons, stopRequests) = AsyncStream<RestartReason>.makeStream()
         let isRunning = RunningFlag()
         Task {
-            do { try await serve(configuration, queue, ends, life, isRunning) } catch {
+            do { try await serve(configuration, queue, stopReasons, stopRequests, isRunning) } catch {
                 ProcessControl.stop(reason: "\(error)", format: configuration.logFormat, log: queue)
             }
         }
@@ -42,10 +42,10 @@ package enum ServerMain {
             let received = ProcessControl.waitForStop()
             // A member that is still starting needs no orderly stop.
             if !isRunning.value.load(ordering: .acquiring) {
-                end(queue)
+                flushLog(queue)
                 ProcessControl.end(after: received)
             }
-            life.yield(.signal(received))
+            stopRequests.yield(.signal(received))
         }
     }
 
@@ -82,8 +82,8 @@ package enum ServerMain {
     private final class RunningFlag: Sendable { let value = Atomic<Bool>(false) }
 
     private static func serve(
-        _ given: ServerConfiguration, _ queue: LogQueue, _ ends: AsyncStream<RestartReason>,
-        _ life: AsyncStream<RestartReason>.Continuation, _ isRunning: RunningFlag
+        _ given: ServerConfiguration, _ queue: LogQueue, _ stopReasons: AsyncStream<RestartReason>,
+        _ stopRequests: AsyncStream<RestartReason>.Continuation, _ isRunning: RunningFlag
     ) async throws -> Never {
         let handler = QueueLogHandler(queue: queue, level: given.logLevel)
         let logger = Logger(label: "martlet") { _ in handler }
@@ -96,8 +96,10 @@ package enum ServerMain {
         let lock = try await StoreDirectory.waitForLock(given, logger: logger)
         try await VolatileStart.prepare(given, logger: logger)
 
-        guard given.isInContainer else { try await runMembers(given, lock, logger, queue, ends, life, isRunning) }
-        do { try await runMembers(given, lock, logger, queue, ends, life, isRunning) } catch {
+        guard given.isInContainer else {
+            try await runMembers(given, lock, logger, queue, stopReasons, stopRequests, isRunning)
+        }
+        do { try await runMembers(given, lock, logger, queue, stopReasons, stopRequests, isRunning) } catch {
             guard (error as? StartError)?.isFinal == true else { throw error }
             await ContainerStart(configuration: given, logger: logger).wait("\(error)")
         }
@@ -106,46 +108,50 @@ package enum ServerMain {
     /// Runs the member in the locked directory, and restarts it whenever it requests that.
     private static func runMembers(
         _ given: ServerConfiguration, _ lock: DirectoryLock, _ logger: Logger, _ queue: LogQueue,
-        _ ends: AsyncStream<RestartReason>, _ life: AsyncStream<RestartReason>.Continuation, _ isRunning: RunningFlag
+        _ stopReasons: AsyncStream<RestartReason>, _ stopRequests: AsyncStream<RestartReason>.Continuation,
+        _ isRunning: RunningFlag
     ) async throws -> Never {
         let configuration = try await ManagedStart.prepare(given, logger: logger)
-        var iterator = ends.makeAsyncIterator()
-        var remains: RestartState?
-        let lives = RunCount()
+        var iterator = stopReasons.makeAsyncIterator()
+        var restartState: RestartState?
+        let runCount = RunCount()
 
         /// Runs the member until it must restart. Returning releases the member, so that its store can close.
-        func live() async throws {
-            let number = lives.value.load(ordering: .acquiring)
+        func runOnce() async throws {
+            let number = runCount.value.load(ordering: .acquiring)
             let server = try await RunningMember.launch(
-                configuration.followingServers(logger), lock: lock, after: remains, logger: logger, logQueue: queue,
+                configuration.followingServers(logger), lock: lock, after: restartState, logger: logger,
+                logQueue: queue,
                 onServing: {
                     // A signal that follows the line below must find a member to stop.
                     isRunning.value.store(true, ordering: .releasing)
                     logger.info("ready to serve client requests")
                     ProcessControl.notifyReady()
                 },
-                onRestartRequest: { end in
-                    // Only the first reason for a restart counts. Another would end the next member.
-                    if end.isFinal {
-                        life.yield(end)
-                    } else if lives.value.compareExchange(
-                        expected: number, desired: number + 1, ordering: .acquiringAndReleasing
-                    ).exchanged {
-                        life.yield(end)
+                onRestartRequest: { reason in
+                    if reason.isFinal {
+                        stopRequests.yield(reason)
+                        return
                     }
+
+                    // Only the first request for a restart counts. A second one would stop the next run.
+                    let isFirstRequest: Bool = runCount.value.compareExchange(
+                        expected: number, desired: number + 1, ordering: .acquiringAndReleasing
+                    ).exchanged
+                    if isFirstRequest { stopRequests.yield(reason) }
                 })
             isRunning.value.store(true, ordering: .releasing)
 
             let reason: RestartReason = await iterator.next() ?? .signal(SIGTERM)
             if reason.isFinal { await finish(server, reason, configuration, logger, queue, isRunning) }
-            remains = await server.suspend(for: reason)
+            restartState = await server.suspend(for: reason)
         }
 
         while true {
             // Snapshots and repairs are installed by a restart, so that a store is always opened in the same way.
-            try await live()
+            try await runOnce()
             isRunning.value.store(false, ordering: .releasing)
-            await remains?.waitUntilStoreIsClosed(logger)
+            await restartState?.waitUntilStoreIsClosed(logger)
         }
     }
 
@@ -166,7 +172,7 @@ package enum ServerMain {
             logger.info(
                 "received signal; shutting down", metadata: ["signal": received == SIGINT ? "interrupt" : "terminated"])
             await server.stop(beforeExit: true)
-            end(queue)
+            flushLog(queue)
             ProcessControl.end(after: received)
         }
 
@@ -193,14 +199,14 @@ package enum ServerMain {
             await container.wait("it was removed from the cluster. \(container.remedy)")
         }
 
-        end(queue)
+        flushLog(queue)
         exit(0)
     }
 
     private final class RunCount: Sendable { let value = Atomic<Int>(0) }
 
     /// Writes the remaining log lines, unless the output is blocked.
-    private static func end(_ queue: LogQueue) {
+    private static func flushLog(_ queue: LogQueue) {
         queue.closeAndWait(milliseconds: ProcessControl.outputMillisecondsMax)
     }
 }

@@ -15,7 +15,7 @@ final class StartNotes: Sendable {
 
     private struct Stranger {
         let description: String
-        let forgottenAt: NIODeadline
+        let expiresAt: NIODeadline
     }
 
     /// How long a rival is remembered. A member that suspects a split checks again within seconds.
@@ -25,13 +25,13 @@ final class StartNotes: Sendable {
     private struct Sighting {
         var rival: SplitClusterMember
         let firstAt: NIODeadline
-        var forgottenAt: NIODeadline
+        var expiresAt: NIODeadline
         var isConfirmed = false
     }
 
     private struct Duplicate {
         let member: DuplicateMember
-        let forgottenAt: NIODeadline
+        let expiresAt: NIODeadline
     }
 
     private let duplicates = Mutex<[Duplicate]>([])
@@ -41,29 +41,29 @@ final class StartNotes: Sendable {
 
     var report: StartReport {
         var report: StartReport = decided.withLock { $0 }
-        report.strangers = strangers.withLock { $0 }.filter { .now() < $0.forgottenAt }.map(\.description).sorted()
-        report.rivals = sightings.withLock { $0 }.filter { $0.isConfirmed && .now() < $0.forgottenAt }.map(\.rival)
-        report.duplicates = duplicates.withLock { $0 }.filter { .now() < $0.forgottenAt }.map(\.member)
+        report.strangers = strangers.withLock { $0 }.filter { .now() < $0.expiresAt }.map(\.description).sorted()
+        report.rivals = sightings.withLock { $0 }.filter { $0.isConfirmed && .now() < $0.expiresAt }.map(\.rival)
+        report.duplicates = duplicates.withLock { $0 }.filter { .now() < $0.expiresAt }.map(\.member)
         return report
     }
 
-    var suspectsSplit: Bool { sightings.withLock { $0.contains { .now() < $0.forgottenAt } } }
+    var suspectsSplit: Bool { sightings.withLock { $0.contains { .now() < $0.expiresAt } } }
 
-    /// Notes a rival, which is reported once it is seen again after `patience`. Returns true at that moment.
-    func noteRival(_ rival: SplitClusterMember, confirmedAfter patience: TimeAmount) -> Bool {
+    /// Notes a rival, which is reported once it is seen again after `delay`. Returns true at that moment.
+    func noteRival(_ rival: SplitClusterMember, confirmedAfter delay: TimeAmount) -> Bool {
         let now: NIODeadline = .now()
         return sightings.withLock { sightings in
-            sightings.removeAll { now >= $0.forgottenAt }
+            sightings.removeAll { now >= $0.expiresAt }
             guard let position = sightings.firstIndex(where: { $0.rival.place == rival.place }) else {
                 guard sightings.count < Self.rivalsMax else { return false }
-                sightings.append(Sighting(rival: rival, firstAt: now, forgottenAt: now + Self.rivalTime))
+                sightings.append(Sighting(rival: rival, firstAt: now, expiresAt: now + Self.rivalTime))
                 return false
             }
 
             sightings[position].rival = rival
-            sightings[position].forgottenAt = now + Self.rivalTime
+            sightings[position].expiresAt = now + Self.rivalTime
 
-            guard !sightings[position].isConfirmed, now >= sightings[position].firstAt + patience else { return false }
+            guard !sightings[position].isConfirmed, now >= sightings[position].firstAt + delay else { return false }
             sightings[position].isConfirmed = true
             return true
         }
@@ -74,12 +74,12 @@ final class StartNotes: Sendable {
     /// Returns true if the member was not being reported yet.
     func noteDuplicate(_ member: DuplicateMember) -> Bool {
         let now: NIODeadline = .now()
-        let forgottenAt: NIODeadline = now + .minutes(Int64(DuplicateMember.reportedMinutes))
+        let expiresAt: NIODeadline = now + .minutes(Int64(DuplicateMember.reportedMinutes))
 
         return duplicates.withLock { duplicates in
-            let isNew: Bool = !duplicates.contains { $0.member.id == member.id && now < $0.forgottenAt }
+            let isNew: Bool = !duplicates.contains { $0.member.id == member.id && now < $0.expiresAt }
             duplicates.removeAll { $0.member.id == member.id }
-            duplicates.append(Duplicate(member: member, forgottenAt: forgottenAt))
+            duplicates.append(Duplicate(member: member, expiresAt: expiresAt))
             return isNew
         }
     }
@@ -93,7 +93,7 @@ final class StartNotes: Sendable {
         let description = "member \(caller.member)\(place) of another cluster, \(caller.clusterID.hex())"
         strangers.withLock { strangers in
             strangers.removeAll { $0.description == description }
-            strangers.append(Stranger(description: description, forgottenAt: .now() + Self.strangerTime))
+            strangers.append(Stranger(description: description, expiresAt: .now() + Self.strangerTime))
             if strangers.count > Self.strangersMax { strangers.removeFirst() }
         }
     }

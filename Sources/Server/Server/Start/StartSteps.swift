@@ -16,7 +16,7 @@ import Synchronization
 /// `StartThread`.
 final class StartSteps {
     /// A member whose store differs can still vote. So it waits only this long for another member's store.
-    private static let patienceWithStore = TimeAmount.seconds(30)
+    private static let fetchTimeoutWithStore = TimeAmount.seconds(30)
 
     private let configuration: ServerConfiguration
     private let lock: DirectoryLock
@@ -82,7 +82,9 @@ final class StartSteps {
     }
 
     private func complete(_ step: StartStep) throws {
-        let (configuration, logger) = (configuration, logger)
+        let configuration = configuration
+        let logger = logger
+
         switch step {
         case .settleLayout:
             start.facts.layout = try EtcdTakeover.settle(configuration, logger: logger)
@@ -96,7 +98,7 @@ final class StartSteps {
         case .ask(let question): try ask(question)
         case .fetchStore(let reason, let isUsable):
             directory = nil
-            let patience: TimeAmount? = isUsable ? Self.patienceWithStore : nil
+            let patience: TimeAmount? = isUsable ? Self.fetchTimeoutWithStore : nil
             repairAttempt = try StartThread.wait { [ports = earlier.ports, tls = earlier.flags.peerTLS] in
                 // Health probes need responses while the store is fetched.
                 try await ports.listen()
@@ -137,9 +139,9 @@ final class StartSteps {
         let questions: PeerQuestions = questions
         switch (question, start.facts.peers.proposed, start.facts.known) {
         case (.namedPeers, _, _):
-            let (proposed, answers) = try StartThread.wait { try await questions.askNamedPeers() }
+            let (proposed, responses) = try StartThread.wait { try await questions.askNamedPeers() }
             start.facts.peers.proposed = proposed
-            start.facts.peers.named = answers
+            start.facts.peers.named = responses
         case (.callers, let proposed?, _):
             start.facts.peers.callers = try StartThread.wait { try await questions.askCallers(as: proposed) }
         case (.ownAddress, _, let known?): try surveyAddress(in: known)

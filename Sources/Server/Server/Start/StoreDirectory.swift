@@ -100,10 +100,10 @@ struct StoreDirectory {
     /// Warns if other users can open the directory. Its permissions are not changed, because an operator or a volume's
     /// group may need them. A new directory is accessible only to its owner.
     private static func notes(on directory: String) -> [String] {
-        var about = stat()
-        guard stat(directory, &about) == 0, about.st_mode & 0o077 != 0 else { return [] }
+        var fileStatus = stat()
+        guard stat(directory, &fileStatus) == 0, fileStatus.st_mode & 0o077 != 0 else { return [] }
 
-        let mode = String(about.st_mode & 0o7777, radix: 8)
+        let mode = String(fileStatus.st_mode & 0o7777, radix: 8)
         return [
             "the data directory \(directory) has mode \(mode): other users may read or change the data; 700 is recommended"
         ]

@@ -26,7 +26,8 @@ struct ContainerStart {
             await wait("the volume has no data, and --join is not given. \(remedy)")
         }
 
-        guard token.member != pki.joinedAs, !token.isExpired, try pki.isEnrolled || hasData else { return }
+        let isNewValidCode: Bool = token.member != pki.joinedAs && !token.isExpired
+        guard isNewValidCode, try pki.isEnrolled || hasData else { return }
         if let objection = try await objection(to: token) {
             return logger.warning(
                 "the new code is not used, and the old data stays. To try again, restart the container",

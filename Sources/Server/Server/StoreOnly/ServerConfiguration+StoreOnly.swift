@@ -45,9 +45,9 @@ struct StoreOnlyAddress: Sendable {
         host = text[..<end].filter { !"[]".contains($0) }
         peerPort = hasPort ? Int(text[end...].dropFirst()) ?? 0 : Self.defaultPort
 
-        guard !["", "ADDRESS", "0.0.0.0", "::"].contains(host), (2...65_535).contains(peerPort),
-            host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-.:".contains($0)) })
-        else {
+        let isPlaceholder: Bool = ["", "ADDRESS", "0.0.0.0", "::"].contains(host)
+        let isWellFormed: Bool = host.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-.:".contains($0)) }
+        guard !isPlaceholder, isWellFormed, (2...65_535).contains(peerPort) else {
             throw ConfigurationError(
                 "must be the address or name at which the servers reach this machine, such as 192.168.1.20 or "
                     + "nas.lan:12380")
