@@ -94,6 +94,14 @@ final class ManagedHost {
 
     func kill() { process = nil }
 
+    /// Stops the member with SIGTERM, so that it stores all that it has applied. After `kill`, it may not know that its
+    /// last entry was committed.
+    func stop() async throws {
+        process?.signal(SIGTERM)
+        try await eventually("\(name) stops") { !isRunning }
+        process = nil
+    }
+
     /// Stops the member, and gives its next start other ports.
     func move() throws {
         kill()
@@ -109,8 +117,8 @@ final class ManagedHost {
     }
 
     /// Stops both members, and gives their next starts each other's ports.
-    func swapPorts(with other: ManagedHost) {
-        for host in [self, other] { host.kill() }
+    func swapPorts(with other: ManagedHost) async throws {
+        for host in [self, other] { try await host.stop() }
         swap(&port, &other.port)
     }
 
