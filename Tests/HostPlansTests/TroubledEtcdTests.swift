@@ -26,7 +26,7 @@ import Testing
         }
         #expect(refusal(agentless).contains("--cluster-reset --data-dir=/var/lib/rancher/k3s --disable-agent=true;"))
         #expect(refusal(alone).contains("remove `server` from \(HostPath.k3sSettings)"))
-        #expect(refusal(EtcdTests.three { $0.problem = "its log is damaged" }).contains(HostPath.etcdTrouble))
+        #expect(refusal(EtcdTests.three { $0.problem = "its log is damaged" }).contains(InstalledManual().etcdTrouble))
     }
 
     @Test func whatWouldStopTheMoveHalfwayStopsItAtOnce() {

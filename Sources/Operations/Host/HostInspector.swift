@@ -95,6 +95,7 @@ package enum HostInspector {
         host.hostName = HostNetwork.hostName
         host.addresses = HostNetwork.addresses
         host.now = Int64(UTCTime.now)
+        host.installation = InstallationInspector.facts(root: root)
 
         host.k3s = try K3sInspector.facts(root: root)
         host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
@@ -128,6 +129,7 @@ package enum HostInspector {
     static func outline(root: String) -> HostFacts {
         var host = HostFacts()
         host.k3s = (try? K3sInspector.facts(root: root)) ?? K3sFacts()
+        host.installation = InstallationInspector.facts(root: root)
         for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + host.layout.path(file)) }
         // A directory that this user cannot enter counts as a store.
         if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFacts() }

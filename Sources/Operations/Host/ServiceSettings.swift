@@ -34,6 +34,7 @@ package struct ServiceSettings {
         let main: String? = candidates.first(where: HostFiles.exists)
         hasUnit = main.map { HostFiles.resolved($0) != "/dev/null" } ?? false
 
+        let ownDropIns = [HostFile.k3sDropIn.rawValue, HostFile.k3sDropIn.fallbackPath]
         var paths = hasUnit ? [] : defaultFiles
         for path in (hasUnit ? [main ?? ""] : []) + Self.dropIns(of: unit, root: root) {
             for (name, text) in Settings.assignments(in: read(path) ?? "") {
@@ -41,7 +42,7 @@ package struct ServiceSettings {
                 switch name {
                 case "Environment" where value.isEmpty: environment = Settings()
                 case "Environment":
-                    adopt(Settings.words(value[...]), isUsers: path != root + HostFile.k3sDropIn.rawValue)
+                    adopt(Settings.words(value[...]), isUsers: !ownDropIns.contains(String(path.dropFirst(root.count))))
                 case "EnvironmentFile" where value.isEmpty: paths = []
                 case "EnvironmentFile": paths.append(String(value.drop { $0 == "-" }))
                 case "ExecStart": command = Settings.words(value.drop { "-+!:".contains($0) })

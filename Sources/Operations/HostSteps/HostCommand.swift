@@ -155,7 +155,9 @@ package struct HostCommand {
 
     private func lock() throws {
         guard geteuid() == 0 else { throw CommandError.failure("run this command as root") }
-        guard Self.hasSystemd else { throw CommandError.failure("this command needs systemd: see \(HostPath.manual)") }
+        guard Self.hasSystemd else {
+            throw CommandError.failure("this command needs systemd: see \(InstallationInspector.manual.byHand)")
+        }
 
         // A closed pipe, as with `| head`, must not stop the command halfway.
         Output.outliveReader()

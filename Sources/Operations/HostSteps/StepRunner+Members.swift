@@ -54,7 +54,7 @@ extension StepRunner {
         }
 
         let time = GoDuration.seconds(seconds)
-        Line("", "Install the package on the new host, and run this there within \(time). It works once:").print()
+        Line("", "Install Martlet on the new host, and run this there within \(time). It works once:").print()
         Line("", "martletctl join \(invitation.code)").print()
     }
 

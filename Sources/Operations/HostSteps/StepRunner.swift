@@ -133,7 +133,8 @@ final class StepRunner {
         case .keepFromBoot(let unit): try Units.setStartAtBoot(unit, false)
         case .importEtcd:
             do { try importEtcd() } catch {
-                throw CommandError.failure("\(error). If etcd's files are damaged, see \(HostPath.etcdTrouble)")
+                throw CommandError.failure(
+                    "\(error). If etcd's files are damaged, see \(InstallationInspector.manual.etcdTrouble)")
             }
         case .moveAsideEtcd: try moveAsideOfK3s(["etcd"], in: "db", topic: "etcd")
         case .blockEtcd: try EtcdBlock.place(on: layout)

@@ -13,7 +13,14 @@ extension HostFacts {
     /// - Parameter asStoreOnly: True if the host's k3s does not matter; nil for the host's present role.
     package func checkHandMadeSettings(asStoreOnly: Bool? = nil) throws(PlanRefusal) {
         guard installed.contains(.martlet) else {
-            throw PlanRefusal("systemd has no unit martlet.service: install the package, or the tarball's units")
+            throw PlanRefusal("systemd has no unit martlet.service: install the package, or run install.sh")
+        }
+
+        // A host that is already set up keeps working, and k3s' unit does not run the unprotected binary.
+        if record == nil, let path = installation.unprotectedPath {
+            throw PlanRefusal(
+                "systemd runs martletctl as root, but other users can write to \(path): install the binaries in a "
+                    + "directory that only root can write")
         }
 
         let ignoresK3s = asStoreOnly ?? isStoreOnly
@@ -71,7 +78,7 @@ extension HostFacts {
     }
 
     private var serviceContradictions: [String] {
-        let byHand = "Remove it, or continue by hand: \(HostPath.manual)"
+        let byHand = "Remove it, or continue by hand: \(installation.manual.byHand)"
         var found = extraArguments.filter(Self.isInTheWay).map {
             "the unit martlet.service has the argument \($0.prefix { $0 != "=" }). \(byHand)"
         }
@@ -106,7 +113,7 @@ extension HostFacts {
             return ["this host is a k3s agent, which needs no store. To make it a server, uninstall the agent"]
         }
         if let unit = k3s.renamedUnit, k3s.token != nil, !installed.contains(.k3s) {
-            return ["k3s runs as \(unit), and this command knows only k3s.service: see \(HostPath.manual)"]
+            return ["k3s runs as \(unit), and this command knows only k3s.service: see \(installation.manual.byHand)"]
         }
 
         // k3s ignores `cluster-init` and `server` if it has a datastore endpoint, so those two may stay.
@@ -125,7 +132,7 @@ extension HostFacts {
             let isMartlet =
                 setting.value == HostPath.socket
                 || store != nil && isOwn(setting.value) && setting.value.hasSuffix(":2379")
-            let move = "\(HostPath.moves)#from-postgresql-or-mysql"
+            let move = "\(installation.manual.k3sMigration)#from-postgresql-or-mysql"
             if files[.k3sTLS] != nil {
                 let doubt = isMartlet ? "" : ". If that datastore has the cluster, first see \(move)"
                 return "\(start), which overrides \(layout.path(.k3sTLS)): remove it\(doubt)"

@@ -73,7 +73,7 @@ extension HostFacts {
 
         throw PlanRefusal(
             "k3s' etcd cannot be read: \(problem). \(remedy), and repeat the command. If k3s does not start because "
-                + "etcd's files are damaged, see \(HostPath.etcdTrouble)")
+                + "etcd's files are damaged, see \(installation.manual.etcdTrouble)")
     }
 
     /// Returns the problems that could stop the move halfway, each with its remedy.
@@ -101,7 +101,7 @@ extension HostFacts {
 
         // A full etcd can still be read and lose members, and the store has a quota of its own.
         found += etcd.alarms.filter { $0 != EtcdFacts.fullAlarm }.map {
-            "etcd has the alarm \($0). Fix its cause and restart k3s, or see \(HostPath.etcdTrouble)"
+            "etcd has the alarm \($0). Fix its cause and restart k3s, or see \(installation.manual.etcdTrouble)"
         }
 
         found += [etcd.obstacleOfMount].compactMap { $0 }

@@ -22,6 +22,7 @@ package struct HostFacts: Sendable {
     package var unitSettings = Settings()
     /// The arguments of the service's command that the packaged unit lacks.
     package var extraArguments: [String] = []
+    package var installation = InstallationFacts()
     package var installed: Set<Unit> = []
     package var enabled: Set<Unit> = []
     /// The units that run or are starting.
@@ -66,6 +67,7 @@ package struct HostFacts: Sendable {
         layout.k3sSettings = k3s.settingsFile
         layout.k3sData = k3s.dataDirectory
         layout.log = logArgument ?? settings[Settings.logDirectory] ?? unitSettings[Settings.logDirectory] ?? ""
+        layout.filesAtFallbackPath = installation.filesAtFallbackPath
         return layout
     }
 

@@ -27,7 +27,7 @@ package enum HostFile: String, CaseIterable, Sendable {
     case k3sAgentToken = "/etc/rancher/k3s/martlet-agent-token"
     /// The file in which 0.5.0 kept the token.
     case k3sEarlierToken = "/etc/rancher/k3s/config.yaml.d/martlet-token.yaml"
-    /// This drop-in is outside `/etc`, where users and their tools manage their own drop-ins.
+    /// This drop-in is outside `/etc` if possible, because there users and their tools manage their own drop-ins.
     case k3sDropIn = "/usr/local/lib/systemd/system/k3s.service.d/martlet.conf"
     /// The settings that this server has inherited from another. The file stays after `leave`, because the data may
     /// need them.
@@ -57,8 +57,36 @@ package enum HostFile: String, CaseIterable, Sendable {
         [.dropIn, .k3sDropIn, .k3sNoRestart, .metricsSocket, .metricsProxy].contains(self)
     }
 
-    /// The content of a file that is the same on all hosts. Those for k3s have the lines of
-    /// `manifests/deploy/k3s`, which the tarball lacks.
+    /// The file's path on a host whose `/usr/local` is read-only; nil for a file outside of it.
+    package var fallbackPath: String? {
+        switch self {
+        // The user may have a `martlet.conf` of their own in this directory.
+        case .k3sDropIn: "/etc/systemd/system/k3s.service.d/martlet-setup.conf"
+        case .metricsSocket: "/etc/systemd/system/martlet-metrics.socket"
+        case .metricsProxy: "/etc/systemd/system/martlet-metrics.service"
+        default: nil
+        }
+    }
+
+    /// Returns the content of `k3sDropIn` for a host that has `martletctl` at this path.
+    static func k3sDropInText(martletctl: String) -> String {
+        // The dash lets k3s start even if the command fails.
+        let binary = martletctl.contains(" ") ? "\"-\(martletctl)\"" : "-\(martletctl)"
+
+        // A flag or a file of k3s overrides the variable, but this file would override the user's variable.
+        return """
+            # Written by martletctl. k3s gets the cluster's token, unless you give it one.
+            [Service]
+            ExecStartPre=-/bin/rm -f \(HostPath.k3sTokenLink)
+            ExecStartPre=-/bin/sh -c '[ -n "$$K3S_TOKEN" ] || ln -s \(HostFile.k3sToken.rawValue) \(HostPath.k3sTokenLink)'
+            EnvironmentFile=-\(HostPath.k3sTokenLink)
+            ExecStartPost=\(binary) record-server
+
+            """
+    }
+
+    /// The content of a file that is the same on all hosts with the package. Those for k3s have the lines of
+    /// `manifests/deploy/k3s`.
     package var fixedText: String {
         switch self {
         case .dropIn:
@@ -72,17 +100,7 @@ package enum HostFile: String, CaseIterable, Sendable {
             EnvironmentFile=-\(HostPath.oneTimeSettings)
 
             """
-        case .k3sDropIn:
-            // A flag or a file of k3s overrides the variable, but this file would override the user's variable.
-            """
-            # Written by martletctl. k3s gets the cluster's token, unless you give it one.
-            [Service]
-            ExecStartPre=-/bin/rm -f \(HostPath.k3sTokenLink)
-            ExecStartPre=-/bin/sh -c '[ -n "$$K3S_TOKEN" ] || ln -s \(HostFile.k3sToken.rawValue) \(HostPath.k3sTokenLink)'
-            EnvironmentFile=-\(HostPath.k3sTokenLink)
-            ExecStartPost=-/usr/bin/martletctl record-server
-
-            """
+        case .k3sDropIn: Self.k3sDropInText(martletctl: InstallationFacts().martletctl)
         case .k3sTLS:
             """
             # Written by martletctl: the datastore is the Martlet on this machine. `martletctl leave` undoes it.
@@ -146,11 +164,6 @@ package enum HostPath {
     package static let k3sRegistries = "/etc/rancher/k3s/registries.yaml"
     package static let k3sKubeconfig = "/etc/rancher/k3s/k3s.yaml"
     package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
-    /// The directory in which the package installs the manual. The tarball has it in `docs`.
-    private static let pages = "/usr/share/martlet/docs/"
-    static let moves = pages + "getting-started/k3s-migration.md"
-    package static let etcdTrouble = moves + "#if-etcd-is-in-trouble"
-    package static let manual = pages + "reference/by-hand.md"
 }
 
 /// The paths that depend on a host's settings.
@@ -161,6 +174,8 @@ package struct HostLayout: Equatable, Sendable {
     package var k3sData = HostPath.k3sData
     /// The member's `--wal-dir`; empty if it has none.
     package var log = ""
+    /// See `InstallationFacts.filesAtFallbackPath`.
+    var filesAtFallbackPath: Set<HostFile> = []
 
     package init() {}
 
@@ -171,6 +186,8 @@ package struct HostLayout: Equatable, Sendable {
     package var etcdSnapshot: String { k3sServer + "/etcd-before-leave.snapshot" }
 
     package func path(_ file: HostFile) -> String {
+        if filesAtFallbackPath.contains(file), let path = file.fallbackPath { return path }
+
         guard file.rawValue.hasPrefix(HostPath.k3sSettings + ".d/") else { return file.rawValue }
         return k3sSettings + file.rawValue.dropFirst(HostPath.k3sSettings.count)
     }

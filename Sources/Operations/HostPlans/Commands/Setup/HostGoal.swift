@@ -80,7 +80,8 @@ struct HostGoal {
         let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
         if hasOthers, host.store?.isEnrolled != true {
             throw PlanRefusal(
-                "this member belongs to a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
+                "this member belongs to a cluster without join tokens, which you manage by hand: "
+                    + host.installation.manual.byHand)
         }
 
         // The servers that have left etcd are about to join, so the Leases stay on disk.
@@ -237,7 +238,8 @@ struct HostGoal {
             "ExecStartPre=-/bin/sh -c '[ -e \"\(host.layout.path(.k3sTLS))\" ] || echo k3s has lost its settings for "
             + "Martlet, which has its data. Run: martletctl setup'\n"
         let timers: String = isOneOfSeveral ? elections.variables : ""
-        let unit = HostFile.k3sDropIn.fixedText + (host.k3s.asksForEtcd ? remedy : "") + timers
+        let common = HostFile.k3sDropInText(martletctl: host.installation.martletctl)
+        let unit = common + (host.k3s.asksForEtcd ? remedy : "") + timers
         let dropIn = servesK3s ? host.writing(.k3sDropIn, unit) : []
 
         let isNeeded = servesK3s && (host.k3s.token == nil || !keepingDirectory) && !recovery.k3sToken.isEmpty
