@@ -156,8 +156,8 @@ package struct BackupInspector {
         throw CommandError.failure(
             "\(location) is not a Martlet backup, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
                 + "cluster:\n  systemctl stop k3s; \(k3s.clusterReset) --cluster-reset-restore-path=\(file)\n"
-                + "  systemctl start k3s; martletctl setup\nThe details are in \(InstallationInspector.manual.etcdTrouble)"
-        )
+                + "  systemctl start k3s; martletctl setup\nThe details are in "
+                + InstallationInspector.manual.etcdTrouble)
     }
 
     /// A note that each member wrote its backups to its own disk; nil if they had a common location. A local copy of a
