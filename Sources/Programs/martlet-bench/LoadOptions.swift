@@ -89,6 +89,7 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
             parsed.append(endpoint)
         }
         guard !parsed.isEmpty else { throw .badArguments("--endpoints names no endpoint") }
+
         var target = BenchTarget(endpoints: parsed)
         if cacert != nil || cert != nil || parsed.contains(where: { $0.security == .tls }) {
             var tls = TLSConfiguration.client(trustedCAFile: cacert, certificateFile: cert, keyFile: key)
@@ -96,6 +97,7 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
             tls.insecureSkipVerify = insecureSkipTLSVerify
             target.tls = tls
         }
+
         target.connections = conns
         target.loops = loops
         for text in serverPid.split(separator: ",") {
@@ -104,6 +106,7 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
             }
             target.serverPIDs.append(pid)
         }
+
         target.progress = json ? .onTerminal() : .onStandardError()
         return target
     }
@@ -121,8 +124,10 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
             Interruption.endIfRaised()
             throw error
         }
+
         if removesKeys { try await SimpleWorkloads.removeKeys(target) }
         Interruption.endIfRaised()
+
         Output.write(Array((json ? report.json.prettyPrinted + "\n" : report.text()).utf8))
         if let failure = report.failures.first { throw .failure(failure) }
         if report.result.calls == 0, report.result.errors > 0 {

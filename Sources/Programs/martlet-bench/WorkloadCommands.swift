@@ -32,6 +32,7 @@ struct RangeCommand: AsyncParsableCommand {
         var settings = keys.applied(to: load.settings)
         settings.valueBytes = values.valSize
         settings.isSerializable = reads.isSerializable
+
         try await load.run(removesKeys: !values.keep && !noFill) { (target) throws(CommandError) in
             try await SimpleWorkloads.range(target, settings, fills: !noFill)
         }
@@ -63,6 +64,7 @@ struct ListCommand: AsyncParsableCommand {
         settings.keyCount = keySpaceSize
         settings.valueBytes = values.valSize
         settings.isSerializable = reads.isSerializable
+
         try await load.run(removesKeys: !values.keep && !noFill) { (target) throws(CommandError) in
             try await SimpleWorkloads.list(target, settings, fills: !noFill)
         }
@@ -89,6 +91,7 @@ struct TxnMixedCommand: AsyncParsableCommand {
         var settings = keys.applied(to: load.settings)
         settings.valueBytes = values.valSize
         settings.isSerializable = reads.isSerializable
+
         try await load.run(removesKeys: !values.keep) { (target) throws(CommandError) in
             try await SimpleWorkloads.txnMixed(target, settings, readsPerWrite: rwRatio, limit: limit)
         }
@@ -148,6 +151,7 @@ struct KubeCommand: AsyncParsableCommand {
         settings.seed = seed
         let workload = KubeWorkload(
             objects: objects, samples: try samples.load(), overwrites: overwrite, hasConnectionPerResource: perResource)
+
         // The workload removes its keys by itself: they are under /registry.
         try await load.run(removesKeys: false) { (target) throws(CommandError) in
             try await workload.run(target, settings)

@@ -12,6 +12,7 @@ extension ServerProcess {
         do { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) } catch {
             throw .failure("cannot create \(directory): \(error)")
         }
+
         var settings = try CommandError.wrap { () throws(ProcessFailure) in
             try Settings(command: [path], folder: directory, name: name)
         }
@@ -19,7 +20,7 @@ extension ServerProcess {
         self.init(settings)
     }
 
-    /// Starts the process and returns the time until it returns a linearizable read.
+    /// Starts the process and returns the time until the server responds to a linearizable read.
     func timeToStart() async throws(CommandError) -> Duration {
         let begin = ContinuousClock.now
         do throws(ProcessFailure) { try await start() } catch { throw .failure(error.description) }

@@ -7,7 +7,7 @@ import MartletServerProcesses
 import MartletToolSupport
 import NIOCore
 
-/// The context of a workload.
+/// The cluster that a workload runs on, and the factor by which its sizes and times are scaled.
 struct ClusterContext {
     var cluster: ClusterProcesses
     var scale: Double
@@ -38,7 +38,7 @@ enum ClusterWorkloads {
     /// The number of times that the leader is killed at scale 1.
     private static let kills = 20
     private static let stallSeconds = 10
-    /// Number of keys. With values of 1 KB they make 1 GB.
+    /// The number of keys in the store that a new member joins. With values of 1 KB they make 1 GB.
     private static let joinRows = 1_000_000
     private static let joinWritesPerSecond = 500.0
 
@@ -78,6 +78,7 @@ enum ClusterWorkloads {
 
     private static func figures(_ report: BenchReport) throws(CommandError) -> [(CompareMetric, Double)] {
         if let failure = report.failures.first { throw .failure("\(report.workload): \(failure)") }
+
         let latency = report.overall
         var figures = [
             (CompareWorkloads.throughput, report.throughput),
@@ -131,9 +132,11 @@ enum ClusterWorkloads {
         cluster.route(2, through: link)
         // The long timeout lets another member win the election.
         cluster.members[2].settings.flags += ["--election-timeout=10000", "--initial-election-tick-advance=false"]
+
         try await cluster.start()
         let leader = try await cluster.leader()
         guard leader != 2 else { throw .failure("the distant member leads") }
+
         let report = try await SimpleWorkloads.put(
             context.target([leader], connections: 10), context.settings(keys: 100_000))
         let seconds = try await waitUntilCaughtUp(cluster, newcomer: 2, leader: leader, since: .now())
@@ -146,6 +149,7 @@ enum ClusterWorkloads {
     private static func killGap(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         let cluster = context.cluster
         try await cluster.start()
+
         var gaps: [Double] = []
         let count = context.scaled(kills)
         for number in 0..<count {
@@ -155,14 +159,17 @@ enum ClusterWorkloads {
             let others = (0..<3).filter { $0 != leader }.map { cluster.members[$0] }
             let probe = GapProbe(others)
             try await probe.warmUp()
+
             cluster.members[leader].signal(SIGKILL)
             gaps.append(try await probe.firstWrite(within: 60))
+
             await cluster.members[leader].killHard()
             await probe.close()
             context.progress.begin("kill \(number + 1) of \(count)", total: nil, duration: nil)
             _ = try await cluster.members[leader].timeToStart()
         }
         context.progress.end()
+
         let worst = CompareMetric(name: "longest gap", unit: "s", isBetterLower: true)
         return [
             (CompareMetric(name: "gap, median of \(count)", unit: "s", isBetterLower: true), median(gaps) ?? 0),
@@ -180,6 +187,7 @@ enum ClusterWorkloads {
                 disks.append(disk)
                 member.settings.dataDirectory = disk.directory + "/data"
             }
+
             let gap = try await stallGap(cluster, disks)
             await cluster.stop()
             for disk in disks { disk.remove() }
@@ -197,15 +205,18 @@ enum ClusterWorkloads {
     {
         try await cluster.start()
         try? await Task.sleep(for: .seconds(2))
+
         let leader = try await cluster.leader()
         let others = (0..<3).filter { $0 != leader }.map { cluster.members[$0] }
         let probe = GapProbe(others)
         try await probe.warmUp()
+
         try disks[leader].freeze()
         // The measurement includes the first writes after the stall, which end the last gap.
         async let longest = probe.longestGap(seconds: Int64(stallSeconds + 3))
         try? await Task.sleep(for: .seconds(stallSeconds))
         try disks[leader].thaw()
+
         let gap = await longest
         await probe.close()
         return gap
@@ -217,16 +228,19 @@ enum ClusterWorkloads {
         let cluster = context.cluster
         try await cluster.start()
         let leader = try await cluster.leader()
+
         let rows = context.scaled(joinRows)
         try await SimpleWorkloads.withHarness(context.target([leader], connections: 10)) {
             (harness) throws(CommandError) in
             try await SimpleWorkloads.fill(harness, SimpleWorkloads.listPrefix, keys: rows, valueBytes: 1024)
         }
+
         // Gives the servers time to write the data to disk.
         try? await Task.sleep(for: .seconds(5))
         let writer = PacedWriter(cluster.members[leader], perSecond: joinWritesPerSecond)
         try? await Task.sleep(for: .seconds(3))
         let quiet = writer.take().p99
+
         let newcomer = try cluster.newcomer()
         var request = Etcdserverpb_MemberAddRequest()
         request.peerUrls = [newcomer.settings.peerURL]
@@ -235,13 +249,16 @@ enum ClusterWorkloads {
         do throws(ClientError) { _ = try await client.memberAdd(request) } catch {
             throw .failure("cannot add the new member: \(error.message)")
         }
+
         let begin = NIODeadline.now()
         try CommandError.wrap(newcomer.launch)
         let seconds = try await waitUntilCaughtUp(cluster, newcomer: 3, leader: leader, since: begin)
         let busy = writer.take().p99
+
         let failures = await writer.stop()
         await client.close()
         if let failure = failures.first { throw .failure("a write failed meanwhile: \(failure)") }
+
         return [
             (CompareMetric(name: "time to catch up", unit: "s", isBetterLower: true), seconds),
             (CompareMetric(name: "write p99 before", unit: "ms", isBetterLower: true), quiet),
@@ -256,6 +273,7 @@ enum ClusterWorkloads {
         let limit = begin + .minutes(10)
         while NIODeadline.now() < limit {
             guard cluster.members[newcomer].isRunning else { throw .failure("the new member has exited") }
+
             if let ahead = try? await cluster.client(leader).status(),
                 let behind = try? await cluster.client(newcomer).status(),
                 behind.header.revision >= ahead.header.revision

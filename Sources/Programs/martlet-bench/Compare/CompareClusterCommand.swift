@@ -22,6 +22,7 @@ struct CompareClusterCommand: AsyncParsableCommand {
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
         let paths = options.paths(isMartlet: isMartlet)
         let cluster = try ClusterProcesses(path: paths.path, directory: paths.directory + "-cluster")
+
         do throws(CommandError) {
             let figures = try await workload.run(
                 ClusterContext(cluster: cluster, scale: options.scale, progress: options.progress))

@@ -26,6 +26,7 @@ struct CompareCommand: AsyncParsableCommand {
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
         let paths = options.paths(isMartlet: isMartlet)
         let server = try ServerProcess(path: paths.path, directory: paths.directory)
+
         do throws(CommandError) {
             _ = try await server.timeToStart()
             let figures = try await workload.run(

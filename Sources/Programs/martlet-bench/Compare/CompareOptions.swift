@@ -70,11 +70,13 @@ struct CompareOptions: ParsableArguments {
         let rounds = rounds ?? defaultRounds
         var report = CompareReport(rounds: rounds, martletPath: martlet, etcdPath: etcd)
         report.notes = notes
+
         for workload in try selected(all) {
             if let obstacle = workload.obstacle() {
                 report.notes.append("\(workload.name): not measured: \(obstacle)")
                 continue
             }
+
             for round in 0..<rounds {
                 // Servers alternate, so that a drift in the machine's speed affects both.
                 for isMartlet in [true, false] {
@@ -91,6 +93,7 @@ struct CompareOptions: ParsableArguments {
                 }
             }
         }
+
         let text = json ? report.json.prettyPrinted + "\n" : markdown ? report.markdown() : report.text()
         Output.write(Array(text.utf8))
         if let failure = report.failures.first { throw .failure(failure) }

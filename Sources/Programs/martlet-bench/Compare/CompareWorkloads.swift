@@ -14,7 +14,7 @@ struct CompareMetric: Sendable, Hashable {
 /// The context of a workload: the server and the scale.
 struct CompareContext {
     var server: ServerProcess
-    /// Factor for sizes and times: 1 for a real measurement, less for a quick look.
+    /// The factor for sizes and times: 1 for a real measurement, less for a quick test.
     var scale: Double
     var progress: Progress
     /// The objects of the Kubernetes workload; nil for synthetic values.
@@ -192,6 +192,7 @@ enum CompareWorkloads {
     private static func memory(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try await fill(context, keys: context.scaled(100_000), valueBytes: 1024)
         try? await Task.sleep(for: .seconds(5))
+
         let usage = try context.server.usage()
         let disk = CompareMetric(name: "data on disk", unit: "MB", isBetterLower: true)
         return [
@@ -205,11 +206,13 @@ enum CompareWorkloads {
         try await fill(context, keys: keys, valueBytes: 1024)
         try? await Task.sleep(for: .seconds(3))
         let before = try context.server.usage()
+
         var settings = context.settings(clients: 1, seconds: 10, valueBytes: 1024, warmUpSeconds: 0)
         settings.keyCount = keys
         let report = try checked(
             try await SimpleWorkloads.list(context.target(connections: 20), settings, fills: false))
         guard let use = report.server else { throw .failure("the server has exited") }
+
         let growth = CompareMetric(name: "growth of RSS", unit: "MB", isBetterLower: true)
         let anonymousGrowth = CompareMetric(name: "growth of anonymous memory", unit: "MB", isBetterLower: true)
         return [
@@ -228,8 +231,10 @@ enum CompareWorkloads {
     private static func crash(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         let (keys, empty) = (context.scaled(1_000_000), try context.server.usage())
         try await fill(context, keys: keys, valueBytes: 1024, prefix: Array("/registry/pods/default/workload-".utf8))
+
         await context.server.killHard()
         let seconds = try await context.server.timeToStart() / .seconds(1)
+
         // After a second restart, the memory holds no values from the log.
         await context.server.terminate()
         _ = try await context.server.timeToStart()

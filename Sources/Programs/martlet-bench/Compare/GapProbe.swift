@@ -32,6 +32,7 @@ struct GapProbe: Sendable {
         let begin = NIODeadline.now()
         let limit = begin + .seconds(limitSeconds)
         let first = NIOLockedValueBox<NIODeadline?>(nil)
+
         await withTaskGroup(of: Void.self) { group in
             while first.withLockedValue({ $0 }) == nil, NIODeadline.now() < limit {
                 for client in clients {
@@ -44,19 +45,21 @@ struct GapProbe: Sendable {
             }
             group.cancelAll()
         }
+
         guard let end = first.withLockedValue({ $0 }) else {
             throw .failure("no write got a response within \(limitSeconds) seconds")
         }
         return Double((end - begin).nanoseconds) / 1e9
     }
 
-    /// Writes for `seconds` and returns the longest time between two responses, seconds. Some writes may still succeed
-    /// before the gap begins.
+    /// Writes for `seconds` and returns the longest time between two responses, in seconds. Unlike `firstWrite`, this
+    /// method allows some writes to succeed before the gap begins.
     func longestGap(seconds: Int64) async -> Double {
         struct Responses {
             var last = NIODeadline.now()
             var longest = TimeAmount.zero
         }
+
         let responses = NIOLockedValueBox(Responses())
         let end = NIODeadline.now() + .seconds(seconds)
         await withDiscardingTaskGroup { group in
@@ -73,9 +76,10 @@ struct GapProbe: Sendable {
                 }
                 try? await Task.sleep(for: Self.interval)
             }
-            // Some writes may never be answered.
+            // Some writes may never get a response.
             group.cancelAll()
         }
+
         let longest = responses.withLockedValue { max($0.longest, end - $0.last) }
         return Double(longest.nanoseconds) / 1e9
     }
@@ -105,6 +109,7 @@ final class PacedWriter: Sendable {
         let client = server.client(timeout: .seconds(30))
         let state = state
         self.client = client
+
         task = Task {
             let interval = TimeAmount.nanoseconds(Int64(1e9 / perSecond))
             var due = NIODeadline.now()
@@ -128,6 +133,7 @@ final class PacedWriter: Sendable {
         var request = Etcdserverpb_PutRequest()
         request.key = Data("/martlet-bench/paced/\(key)".utf8)
         request.value = Data(repeating: 0x70, count: 256)
+
         do throws(ClientError) {
             _ = try await client.put(request)
             let took = UInt64(max(0, (NIODeadline.now() - due).nanoseconds))
@@ -138,7 +144,7 @@ final class PacedWriter: Sendable {
         }
     }
 
-    /// The 99th percentile and the longest write since the last call, milliseconds.
+    /// Returns the 99th percentile and the maximum of the latencies, in milliseconds, and clears the histogram.
     func take() -> (p99: Double, longest: Double) {
         state.withLockedValue { state in
             defer { state.histogram = Histogram() }

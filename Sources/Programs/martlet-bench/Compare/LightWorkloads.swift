@@ -17,6 +17,7 @@ enum LightWorkloads {
         settings.clients = 1
         settings.rate = 500
         settings.duration = .milliseconds(Int64(max(1, 10 * scale) * 1000))
+
         var workload = KubeWorkload(objects: 4000, samples: samples)
         workload.hasConnectionPerResource = true
         return try figures(try await workload.run(target, settings))
@@ -29,7 +30,7 @@ enum LightWorkloads {
         return try figures(report) + [(sync, bareSyncMilliseconds(in: context.server.settings.folder))]
     }
 
-    /// Must run directly after the server's start.
+    /// Measures the CPU time of the server's start, and then its idle cost. Call this right after the server starts.
     static func startAndIdle(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try? await Task.sleep(for: .seconds(3))
         let start = CompareMetric(name: "CPU of the start and the next 3 s", unit: "ms", isBetterLower: true)
@@ -42,6 +43,7 @@ enum LightWorkloads {
         let before = try server.usage()
         try? await Task.sleep(for: .seconds(seconds))
         let after = try server.usage()
+
         let cpu = CompareMetric(name: "idle CPU", unit: "ms/min", isBetterLower: true)
         let wakeUps = CompareMetric(name: "idle wake-ups", unit: "1/s", isBetterLower: true)
         return [
@@ -61,12 +63,15 @@ enum LightWorkloads {
         let (count, size, path) = (1000, 384, folder + "/sync")
         let file = open(path, O_CREAT | O_RDWR | O_CLOEXEC, 0o600)
         defer { close(file) }
+
         let bytes = [UInt8](repeating: 1, count: count * size)
         func sync(_ length: Int, at offset: Int) throws(CommandError) {
             guard pwrite(file, bytes, length, offset) == length, fdatasync(file) == 0 else {
                 throw .failure("cannot write \(path): \(String(cString: strerror(errno)))")
             }
         }
+
+        // The file gets its full size first, so that the measured writes allocate no blocks.
         try sync(bytes.count, at: 0)
         var times = Histogram()
         for number in 0..<count {

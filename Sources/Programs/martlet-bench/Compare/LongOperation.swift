@@ -32,18 +32,21 @@ enum LongOperation: String, CaseIterable {
             try await prepare(client, target, scale: scale)
             result = .success(try await measure(client, beside: PacedWriter(server, perSecond: Self.writesPerSecond)))
         } catch { result = .failure(error as? CommandError ?? .failure("\(rawValue): \(error)")) }
+
         await client.close()
         return try result.get()
     }
 
     private func prepare(_ client: EtcdClient, _ target: BenchTarget, scale: Double) async throws {
         if self == .revoke { _ = try await client.leaseGrant(.with { ($0.id, $0.ttl) = (Self.lease, 3600) }) }
+
         let (keys, versions) =
             switch self {
             case .delete: (500_000.0, 1)
             case .revoke: (60_000.0, 1)
             case .compact: (100_000.0, 11)
             }
+
         try await SimpleWorkloads.withHarness(target) { (harness) throws(CommandError) in
             for _ in 0..<versions {
                 try await SimpleWorkloads.fill(
@@ -57,12 +60,14 @@ enum LongOperation: String, CaseIterable {
         // Gives the server time to write the keys to disk.
         try? await Task.sleep(for: .seconds(2))
         _ = writer.take()
+
         let start = NIODeadline.now()
         do { try await call(client) } catch {
             _ = await writer.stop()
             throw error
         }
         let milliseconds = Double((NIODeadline.now() - start).nanoseconds) / 1e6
+
         try? await Task.sleep(for: .seconds(1))
         let waits = writer.take()
         if let failure = await writer.stop().first { throw CommandError.failure("a write failed: \(failure)") }

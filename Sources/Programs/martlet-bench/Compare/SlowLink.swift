@@ -16,6 +16,7 @@ struct SlowLink {
                 }
             }.connect(host: "127.0.0.1", port: target).map { _ in }
         }.childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+
         do { listener = try await bootstrap.bind(host: "127.0.0.1", port: 0).get() } catch {
             throw .failure("cannot listen: \(error)")
         }
@@ -27,7 +28,7 @@ struct SlowLink {
     func close() { listener.close(promise: nil) }
 }
 
-/// Owner: the event loop of both channels.
+/// Forwards the bytes and the closing of one channel to another after a delay. Owner: the event loop of both channels.
 private final class Delay: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

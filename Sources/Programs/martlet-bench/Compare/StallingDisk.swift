@@ -27,9 +27,11 @@ final class StallingDisk {
     init(image: String, directory: String) throws(CommandError) {
         self.image = image
         self.directory = directory
+
         let descriptor = open(image, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0, ftruncate(descriptor, Self.bytes) == 0 else { throw .failure("cannot create \(image)") }
         close(descriptor)
+
         do {
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         } catch { throw .failure("cannot create \(directory): \(error)") }
@@ -48,7 +50,7 @@ final class StallingDisk {
         try Self.run("fsfreeze", ["-u", directory])
     }
 
-    /// Thaws and unmounts the file system. Processes that use it must have ended.
+    /// Thaws and unmounts the file system, and deletes its image. Processes that use it must have exited.
     func remove() {
         try? thaw()
         _ = try? Self.run("umount", [directory])
@@ -62,6 +64,7 @@ final class StallingDisk {
                 ["/usr/bin/env", tool] + arguments, environment: ["PATH": "/usr/sbin:/usr/bin:/sbin:/bin"],
                 output: "/dev/null", errors: nil)
         } catch { throw .failure(error.description) }
+
         guard process.waitBlocking() == 0 else {
             throw .failure("\(tool) \(arguments.joined(separator: " ")) failed")
         }

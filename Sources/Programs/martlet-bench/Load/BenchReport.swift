@@ -70,12 +70,14 @@ struct BenchReport: Sendable {
         let parameterText = parameters.map { "\($0.name)=\($0.value)" }.joined(separator: " ")
         lines.append("\(workload): \(parameterText)")
         lines.append("")
+
         lines.append("  calls       \(result.calls) in \(fixedPoint(seconds, 3)) s")
         lines.append("  throughput  \(fixedPoint(throughput, 1)) calls/s")
         if result.errors > 0 {
             lines.append("  errors      \(result.errors): \(result.errorTexts.joined(separator: "; "))")
         }
         for figure in figures { lines.append("  \(figure.name)  \(fixedPoint(figure.value, 2))") }
+
         if let server {
             if let perCall = cpuMicrosecondsPerCall {
                 let total = fixedPoint(server.cpuMicroseconds / 1e6, 2)
@@ -86,6 +88,7 @@ struct BenchReport: Sendable {
             let anonymous = Self.memory(before.anonymousBytes, after.anonymousBytes, server.anonymousPeakBytes)
             lines += ["  server RSS  \(resident)", "  anonymous   \(anonymous)"]
         }
+
         lines.append("")
         lines += latencyTable()
         lines += histogramLines()
@@ -114,6 +117,7 @@ struct BenchReport: Sendable {
         guard let most = counts.max(), most > 0, let first = counts.firstIndex(where: { $0 > 0 }),
             let last = counts.lastIndex(where: { $0 > 0 })
         else { return [] }
+
         var lines = [""]
         for index in first...last {
             let label =
@@ -164,6 +168,7 @@ struct BenchReport: Sendable {
         for (name, fraction) in [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p999", 0.999)] {
             json[name] = microseconds(histogram.percentile(fraction))
         }
+
         let counts = histogram.counts(between: histogramBounds).enumerated().filter { $0.element > 0 }
         json["histogram"] = .array(
             counts.map { index, count in

@@ -31,6 +31,7 @@ struct Histogram: Sendable {
     /// Adds all values of `other`.
     mutating func merge(_ other: Histogram) {
         if other.count == 0 { return }
+
         for index in buckets.indices { buckets[index] += other.buckets[index] }
         minimum = count == 0 ? other.minimum : min(minimum, other.minimum)
         maximum = max(maximum, other.maximum)
@@ -45,6 +46,7 @@ struct Histogram: Sendable {
     /// without values.
     func percentile(_ fraction: Double) -> UInt64 {
         if count == 0 { return 0 }
+
         let rank = max(1, UInt64((fraction * Double(count)).rounded(.up)))
         var seen: UInt64 = 0
         for (index, bucket) in buckets.enumerated() {

@@ -20,9 +20,11 @@ struct KeySpace: Sendable {
     /// Returns nil if `digits` are too few for `count` keys.
     init?(count: Int, digits: Int, isSequential: Bool, seed: UInt64, first: Int = 0) {
         guard count > 0, digits > 0 else { return nil }
+
         var capacity = 1
         for _ in 0..<digits where capacity < count { capacity *= 36 }
         guard capacity >= count else { return nil }
+
         self.count = count
         self.digits = digits
         self.isSequential = isSequential

@@ -33,6 +33,7 @@ final class LoadHarness: Sendable {
         self.target = target
         let loopCount = max(1, min(target.loops, target.connections))
         group = MultiThreadedEventLoopGroup(numberOfThreads: loopCount)
+
         let eventLoops = Array(group.makeIterator())
         var connections: [[LoadConnection]] = eventLoops.map { _ in [] }
         for index in 0..<max(1, target.connections) {
@@ -62,6 +63,7 @@ final class LoadHarness: Sendable {
         let progress = target.progress
         progress.begin(title, total: plan.total, duration: plan.duration)
         defer { progress.end() }
+
         let futures = loops.enumerated().map { index, loop in
             var share = plan
             share.rate = plan.rate / Double(loops.count)
@@ -74,6 +76,7 @@ final class LoadHarness: Sendable {
                 ).start()
             }
         }
+
         var result = LoadResult()
         do {
             for future in futures { result.merge(try await future.get()) }

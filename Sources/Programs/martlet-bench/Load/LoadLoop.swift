@@ -9,7 +9,7 @@ struct LoadCall {
     var message: [UInt8]
     /// The kind of operation: an index into the workload's `operations`.
     var operation: Int
-    /// Data of the workload, returned with the response.
+    /// A value by which the source recognizes the call when it completes.
     var token: Int = 0
     /// The index of the connection to use, modulo the number of connections; nil for any connection.
     var connection: Int?
@@ -74,12 +74,14 @@ final class LoadLoop {
     private let plan: LoadPlan
     /// The connection of each slot. A slot has one call in flight at a time.
     private let slots: [LoadConnection]
+    /// The slots without a call in flight.
     private var idle: [Int] = []
     private var inFlight = 0
     private var remaining: Int
     private var end: NIODeadline?
     private var nextDue = NIODeadline.now()
     private let interval: TimeAmount
+    /// True while a timer is set for the next call that the rate allows.
     private var isWaiting = false
     private var isFinished = false
     private var result: LoadResult
@@ -90,7 +92,8 @@ final class LoadLoop {
     /// The time when `onCall` was last invoked.
     private var reported = NIODeadline.now()
 
-    /// `onCall` receives the number of completed calls, after every 1,000 calls and at least ten times a second.
+    /// `onCall` receives the number of calls completed since its last invocation. It runs when a call completes, if
+    /// 1,000 calls or 100 ms have passed.
     init(
         eventLoop: any EventLoop, connections: [LoadConnection], source: any LoadSource, plan: LoadPlan,
         onCall: @escaping (Int) -> Void
@@ -112,6 +115,7 @@ final class LoadLoop {
         end = plan.duration.map { .now() + $0 }
         nextDue = .now()
         idle = Array(slots.indices.reversed())
+
         fill()
         if plan.duration != nil { eventLoop.assumeIsolated().scheduleTask(deadline: end!) { self.finishIfDone() } }
         return promise.futureResult
@@ -125,6 +129,7 @@ final class LoadLoop {
     private func fill() {
         while let slot = idle.last {
             if isOver { break }
+
             var start = NIODeadline.now()
             if plan.rate > 0 {
                 if nextDue > start {
@@ -133,11 +138,13 @@ final class LoadLoop {
                 }
                 start = nextDue
             }
+
             guard let call = source.next() else {
                 // If the source has no next call and no call is in flight, the workload is complete.
                 if inFlight == 0 { remaining = 0 }
                 break
             }
+
             idle.removeLast()
             if plan.rate > 0 { nextDue = nextDue + interval }
             send(call, slot: slot, start: start)
@@ -157,12 +164,14 @@ final class LoadLoop {
         let now = NIODeadline.now()
         let took = now.uptimeNanoseconds &- start.uptimeNanoseconds
         inFlight -= 1
+
         unreported += 1
         if unreported >= 1000 || now - reported >= .milliseconds(100) {
             onCall(unreported)
             unreported = 0
             reported = now
         }
+
         switch outcome {
         case .reply(let bytes):
             result.histograms[call.operation].add(took)
@@ -174,6 +183,7 @@ final class LoadLoop {
             // A closed connection fails calls at once. Starting the next call here would make the recursion endless.
             return eventLoop.assumeIsolated().execute { self.fill() }
         }
+
         idle.append(slot)
         fill()
     }

@@ -21,9 +21,11 @@ struct ProcessUsage: Sendable, Equatable {
             clock_gettime(clock, &time) == 0
         else { return nil }
         cpuMicroseconds = Double(time.tv_sec) * 1e6 + Double(time.tv_nsec) / 1000
+
         let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(pid)/task")) ?? []
         sleeps = threads.compactMap { Self.file("/proc/\(pid)/task/\($0)/status") }
             .reduce(0) { $0 + Self.number("voluntary_ctxt_switches", in: $1) }
+
         residentBytes = Self.number("VmRSS", in: status) * 1024
         residentPeakBytes = Self.number("VmHWM", in: status) * 1024
         let rollup = Self.file("/proc/\(pid)/smaps_rollup") ?? ""
@@ -65,6 +67,7 @@ struct ProcessUsage: Sendable, Equatable {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
+
         var bytes: [UInt8] = []
         while true {
             let chunk = [UInt8](unsafeUninitializedCapacity: 8192) { buffer, count in

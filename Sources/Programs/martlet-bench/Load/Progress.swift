@@ -48,6 +48,7 @@ struct Progress: Sendable {
     func begin(_ title: String, total: Int? = nil, duration: TimeAmount? = nil) {
         guard let state else { return }
         end()
+
         let ticker = Task {
             while true {
                 do { try await Task.sleep(for: state.form.interval) } catch { return }
@@ -79,9 +80,11 @@ struct Progress: Sendable {
         let fraction =
             run.total.map { Double(run.done) / Double(max(1, $0)) }
             ?? run.duration.map { Double(elapsed) / Double(max(1, $0.nanoseconds)) }
+
         let percent = fraction.map { " \(Int(min(1, $0) * 100))%" } ?? ""
         let calls = run.done > 0 || fraction != nil ? " \(run.done) calls" : ""
         let seconds = " \(elapsed / 1_000_000_000) s"
+
         switch form {
         case .lines: Output.error("\(run.title):\(percent)\(calls)\(seconds)")
         case .bar:

@@ -22,7 +22,7 @@ enum ReplyReader {
         var firstModRevision: Int64 = 0
     }
 
-    /// An event of a `WatchResponse`. Its keys point into the response.
+    /// An event of a `WatchResponse`. Its key and value point into the response.
     struct Event {
         var isDelete = false
         var key = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -80,6 +80,7 @@ enum ReplyReader {
                 default: try reader.skip(tag)
                 }
             }
+
             if result.rows > 0 { result.lastKey = try KeyValueView(decoding: last).key }
             return result
         } catch { return nil }

@@ -84,6 +84,7 @@ enum RequestBytes {
         append(4, varint: progressNotify ? 1 : 0, to: &create)
         append(6, varint: withPrevious ? 1 : 0, to: &create)
         append(7, varint: UInt64(bitPattern: watchID), to: &create)
+
         var bytes: [UInt8] = []
         appendMessage(1, create, to: &bytes)
         return bytes
@@ -97,12 +98,15 @@ enum RequestBytes {
         append(3, key, to: &compare)
         appendVarint(6 << 3, to: &compare)  // a member of a oneof is written even when it is 0
         appendVarint(UInt64(bitPattern: expected), to: &compare)
+
         var bytes: [UInt8] = []
         bytes.reserveCapacity(compare.count + success.body.count + 64)
         appendMessage(1, compare, to: &bytes)
+
         var operation: [UInt8] = []
         appendMessage(success.field, success.body, to: &operation)
         appendMessage(2, operation, to: &bytes)
+
         if let failure {
             operation.removeAll()
             appendMessage(1, failure, to: &operation)

@@ -45,11 +45,14 @@ final class KubeSource: LoadSource {
         var isBusy: Bool
     }
 
+    /// The state of a paged list before its next request.
     private struct Page {
         var prefix: Int
         var start: [UInt8]
+        /// The revision of the first page, at which all later pages are read; 0 before the first response.
         var revision: Int64
         var rowsBefore: Int
+        /// The number of keys in the whole list, according to the first response.
         var count: Int
     }
 
@@ -101,12 +104,14 @@ final class KubeSource: LoadSource {
             return create(prefix: preloaded % 4 == 0 ? 0 : preloaded % Self.prefixes.count)
         }
         if let page = waitingPages.popLast() { return list(page) }
+
         let prefix = generator.next(in: 0..<Self.prefixes.count)
         var draw = generator.next(in: 0..<100)
         func isDrawn(_ percent: Int) -> Bool {
             draw -= percent
             return draw < 0
         }
+
         if isDrawn(Self.updatePercent) { return write(.update, prefix) }
         if isDrawn(Self.stalePercent) { return write(.staleUpdate, prefix) }
         if isDrawn(Self.getPercent) { return write(.get, prefix) }
@@ -185,6 +190,7 @@ final class KubeSource: LoadSource {
         return samples.value(index: prefix, number: identity(number), size: size, filling: &values)[...]
     }
 
+    /// Makes a call whose token identifies the object: `slot * 64 + prefix`. There are fewer than 64 prefixes.
     private func call(
         _ path: RPCPath, _ message: [UInt8], _ operation: Operation, prefix: Int, slot: Int
     ) -> LoadCall {
@@ -200,6 +206,7 @@ final class KubeSource: LoadSource {
         let slot = free[prefix].popLast() ?? objects[prefix].count
         if slot == objects[prefix].count { objects[prefix].append(object) } else { objects[prefix][slot] = object }
         let message = RequestBytes.optimisticPut(key: key(prefix, number), value: value(prefix, number), expected: 0)
+
         return call(RPCPath(.txn), message, .create, prefix: prefix, slot: slot)
     }
 
@@ -211,6 +218,7 @@ final class KubeSource: LoadSource {
             let slot = generator.next(in: 0..<all.count)
             let object = all[slot]
             if object.isBusy || object.modRevision == 0 { continue }
+
             objects[prefix][slot].isBusy = true
             let key = key(prefix, object.number)
             let message: [UInt8]
@@ -222,6 +230,7 @@ final class KubeSource: LoadSource {
             case .delete: message = RequestBytes.optimisticDelete(key: key, expected: object.modRevision)
             default: message = RequestBytes.range(key: key, limit: 1)
             }
+
             let path = operation == .get ? RPCPath(.range) : RPCPath(.txn)
             return call(path, message, operation, prefix: prefix, slot: slot)
         }
@@ -238,12 +247,15 @@ final class KubeSource: LoadSource {
         guard let txn = ReplyReader.txn(reply) else { return "malformed txn response" }
         objects[prefix][slot].isBusy = false
         let known = objects[prefix][slot].modRevision
+
         if operation == .staleUpdate {
             if txn.succeeded { return "an update with a stale revision succeeded" }
             return txn.rows == 1 && txn.firstModRevision == known ? nil : "a failed update returned the wrong object"
         }
+
         guard txn.succeeded else { return "a \(operation.name) with the right revision did not succeed" }
         guard txn.revision > known else { return "revision \(txn.revision) of a write is not after \(known)" }
+
         acknowledged.revisions[prefix].append(txn.revision)
         if operation == .delete {
             objects[prefix][slot].modRevision = 0
@@ -267,17 +279,20 @@ final class KubeSource: LoadSource {
     private func completedPage(_ token: Int, _ reply: UnsafeRawBufferPointer) -> String? {
         guard var page = pages.removeValue(forKey: token) else { return "a page came twice" }
         guard let range = ReplyReader.range(reply) else { return "malformed range response" }
+
         page.rowsBefore += range.rows
         if page.revision == 0 {
             page.revision = range.revision
             page.count = range.count
         }
+
         if range.rows < range.count {
             guard range.more, range.rows == Self.pageRows else { return "a page is short" }
             page.start = Array(range.lastKey) + [0]
             waitingPages.append(page)
             return nil
         }
+
         return page.rowsBefore == page.count
             ? nil : "a list at one revision has \(page.rowsBefore) rows in all its pages and counted \(page.count)"
     }

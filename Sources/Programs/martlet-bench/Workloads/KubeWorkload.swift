@@ -62,11 +62,13 @@ struct KubeWorkload: Sendable {
         _ collector: NIOLockedValueBox<KubeSource.Acknowledged>, after revision: Int64
     ) async throws(CommandError) -> BenchReport {
         let watches = try await openWatches(harness, from: revision + 1)
+
         let preload = LoadPlan(
             clientsPerConnection: settings.clients, total: objects / harness.loopCount * harness.loopCount,
             duration: nil)
         let made = try await harness.run(preload, title: "creating objects") { sources[$0].value }
         if let text = made.errorTexts.first { throw .failure("cannot create objects: \(text)") }
+
         var report = try await SimpleWorkloads.measure(
             harness, settings, workload: "kube", operations: KubeSource.Operation.allCases.map(\.name),
             parameters: [
@@ -74,9 +76,11 @@ struct KubeWorkload: Sendable {
                 ("values", SampleObjects.describe(samples)),
             ]
         ) { sources[$0].value }
-        // Each report replaces the one before, so the last one has all acknowledged writes.
+
+        // A source remembers the writes of the preload and the warm-up too, so each source reports only once.
         for source in sources { await source.onLoop { $0.report() } }
         let acknowledged = collector.withLockedValue { $0 }
+
         harness.target.progress.begin("checking the events of the watches")
         defer { harness.target.progress.end() }
         report.failures += try await verify(watches, acknowledged)
@@ -126,6 +130,7 @@ struct KubeWorkload: Sendable {
                 key: prefix, end: KubeSource.end(index), startRevision: revision, withPrevious: true,
                 progressNotify: true)
             let name = String(decoding: prefix, as: UTF8.self)
+
             let opened = try? await connection.eventLoop.submit {
                 let checker = WatchChecker(name: name)
                 let stream = connection.openStream(
@@ -150,6 +155,7 @@ struct KubeWorkload: Sendable {
         let last = acknowledged.revisions.compactMap { $0.max() }.max() ?? 0
         let deadline = NIODeadline.now() + .seconds(20)
         var pending = Array(watches.checkers.indices)
+
         while !pending.isEmpty, NIODeadline.now() < deadline {
             var behind: [Int] = []
             for index in pending {
@@ -165,6 +171,7 @@ struct KubeWorkload: Sendable {
             pending = behind
             try? await Task.sleep(for: .milliseconds(100))
         }
+
         var failures: [String] = []
         if !pending.isEmpty {
             failures.append("\(pending.count) watches were not notified of revision \(last) within 20 s")

@@ -16,6 +16,7 @@ struct NodeLeaseWorkload {
     /// Creates all objects in turn, and then updates them in turn.
     private final class Source: LoadSource {
         let operations = ["update"]
+        /// The mod revision of each node's Lease: 0 before its creation, and -1 until a write is acknowledged.
         private var revisions: [Int64]
         private var values = ValuePool(sizeMax: valueBytes, seed: 1)
         private var node = 0
@@ -28,6 +29,7 @@ struct NodeLeaseWorkload {
             let expected = revisions[node]
             // The last update of this node is still in flight.
             if expected < 0 { return nil }
+
             revisions[node] = -1
             defer { node = (node + 1) % revisions.count }
             let message = RequestBytes.optimisticPut(
@@ -50,14 +52,17 @@ struct NodeLeaseWorkload {
             let plan = LoadPlan(clientsPerConnection: settings.clients, total: nodes, duration: nil)
             let made = try await harness.run(plan, title: "creating objects") { _ in source.value }
             if let text = made.errorTexts.first { throw .failure("cannot create objects: \(text)") }
+
             var report = try await SimpleWorkloads.measure(
                 harness, settings, workload: "node-leases", operations: ["update"], parameters: [("nodes", "\(nodes)")]
             ) { _ in source.value }
+
             let end = NIODeadline.now()
             while await source.onLoop({ $0.missingEvents }) != 0 {
                 guard NIODeadline.now() < end + .minutes(5) else { throw .failure("the watch has lost events") }
                 try? await Task.sleep(for: .milliseconds(10))
             }
+
             // An update is complete only when the watch has delivered it, so the wait counts as run time.
             report.seconds += Double((NIODeadline.now() - end).nanoseconds) / 1e9
             return report

@@ -6,7 +6,7 @@ import RemoteStore
 /// Keys and values for `KubeSource` from manifests. Each object has its own name, namespace and uid. An annotation pads
 /// the object to a randomly chosen size.
 struct SampleObjects: Sendable {
-    /// An object, split at the places where its copies differ.
+    /// An object's JSON, split at the positions where its copies differ.
     private struct Template: Sendable {
         /// The path below the prefix of all objects.
         let path: String
@@ -44,6 +44,7 @@ struct SampleObjects: Sendable {
         resolver.learn(from: objects)
         let all = objects.map { Self.template($0, resolver.kind(of: $0).resource) }
         let custom = all.filter { !$0.isBuiltIn }
+
         self.directory = directory
         count = all.count
         templates = prefixes.map { prefix in
@@ -80,6 +81,7 @@ struct SampleObjects: Sendable {
         let template = template(index, number)
         var value: [UInt8] = []
         value.reserveCapacity(max(size, template.bytes + Self.fillingBytesMin))
+
         for (part, bytes) in template.parts.enumerated() {
             value += bytes
             switch part {
@@ -134,8 +136,10 @@ struct SampleObjects: Sendable {
             metadata[field] = nil
         }
         annotations["example.com/filling"] = nil
+
         var others = object.fields.object ?? [:]
         for field in ["apiVersion", "kind", "metadata"] { others[field] = nil }
+
         let namespace = resource.isNamespaced ? object.namespace ?? "default" : nil
         let type = "{\"kind\":\(text(object.kind)),\"apiVersion\":\(text(object.apiVersion)),\"metadata\":{\"name\":"
         var parts = [type + open(object.name) + "-"]
@@ -144,8 +148,10 @@ struct SampleObjects: Sendable {
         parts.append(
             "\",\"creationTimestamp\":\"2026-01-31T12:00:00Z\",\"generation\":1,\"annotations\":{"
                 + members(annotations).map { $0 + "," }.joined() + "\"example.com/filling\":\"")
+
         let endings: [String] = [metadata, others].map { members($0).map { "," + $0 }.joined() + "}" }
         let rest = "\"}" + endings.joined()
+
         let fixed = (parts + [rest]).reduce(nameDigits + uidBytes) { $0 + $1.utf8.count }
         return Template(
             path: resource.path, isBuiltIn: KubernetesKinds.kind(path: resource.path) != nil,

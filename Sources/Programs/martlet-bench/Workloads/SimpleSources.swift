@@ -81,6 +81,7 @@ final class MixedSource: LoadSource {
                 key: key, end: KeyRange.prefixEnd(KeySpace.prefix), limit: limit, isSerializable: isSerializable)
             return LoadCall(path: RPCPath(.txn), message: RequestBytes.txn(range: range), operation: 0)
         }
+
         let put = RequestBytes.put(key: key, value: values.next(size: valueBytes))
         return LoadCall(path: RPCPath(.txn), message: RequestBytes.txn(put: put), operation: 1)
     }

@@ -14,6 +14,7 @@ enum SimpleWorkloads {
         _ makeSource: @escaping @Sendable (_ loop: Int) -> any LoadSource
     ) async throws(CommandError) -> BenchReport {
         if settings.warmUp > .zero { _ = try await harness.run(settings.warmUpPlan, title: "warm-up", makeSource) }
+
         let sampler = samplesMemory ? MemorySampler(pids: harness.target.serverPIDs) : nil
         let before = harness.target.serverUsage()
         let ownBefore = ProcessUsage.ownMicroseconds()
@@ -21,6 +22,7 @@ enum SimpleWorkloads {
         let result = try await harness.run(settings.plan, title: workload, makeSource)
         let seconds = Double((NIODeadline.now() - start).nanoseconds) / 1e9
         let after = harness.target.serverUsage()
+
         var report = BenchReport(
             workload: workload, parameters: harness.parameters(settings) + parameters, operations: operations,
             seconds: seconds, result: result)
@@ -32,9 +34,11 @@ enum SimpleWorkloads {
             }
             report.server = use
         }
+
         // The load generator's own CPU time matters if the server runs on the same machine.
         let own = ProcessUsage.ownMicroseconds() - ownBefore
         report.figures.append(("client_cpu_us_per_call", own / Double(max(1, result.calls))))
+
         if result.errors > 0, let first = result.errorTexts.first {
             report.failures.append("\(result.errors) calls failed: \(first)")
         }
@@ -84,6 +88,7 @@ enum SimpleWorkloads {
                 }
                 if let text = filled.errorTexts.first { throw .failure("cannot fill the store: \(text)") }
             }
+
             return try await measure(
                 harness, settings, workload: "range", operations: ["range"],
                 parameters: settings.keyParameters + [settings.consistencyParameter]
@@ -133,6 +138,7 @@ enum SimpleWorkloads {
                     prefix: listPrefix, end: KeyRange.prefixEnd(listPrefix), rowsExpected: settings.keyCount,
                     isSerializable: settings.isSerializable)
             }
+
             let bytes = report.throughput * Double(settings.keyCount * (settings.valueBytes + listPrefix.count + 8))
             report.figures.append(("MB_per_second", bytes / 1e6))
             return report

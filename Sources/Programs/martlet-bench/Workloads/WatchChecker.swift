@@ -19,6 +19,7 @@ final class WatchChecker {
         let reply = ReplyReader.watch(message) { event in check(event) }
         guard let reply else { return violation("malformed watch response") }
         if reply.isCanceled { return violation("the watch was cancelled") }
+
         guard reply.revision > 0, !reply.isCreated else { return }
         if reply.events == 0 {
             // The revision of a progress response must not decrease.
@@ -42,10 +43,12 @@ final class WatchChecker {
         }
         deliveredRevision = max(deliveredRevision, revision)
         revisions.append(revision)
+
         guard event.key.count >= 8 else { return }
         let number = event.key.loadUnaligned(fromByteOffset: event.key.count - 8, as: UInt64.self)
         let previous = lastRevisions[number] ?? 0
         let isCreation = !event.isDelete && event.createRevision == revision
+
         if isCreation, event.previousModRevision != 0 {
             violation("creation at \(revision) has a previous value")
         } else if !isCreation, event.previousModRevision == 0 {
@@ -60,15 +63,18 @@ final class WatchChecker {
         if violations.count < 10 { violations.append("watch of \(name): \(text)") }
     }
 
-    /// Compares the events with the acknowledged writes. `unknown` writes may have been executed, too.
+    /// Compares the events with the acknowledged writes and returns all violations. Up to `unknown` additional events
+    /// are allowed, because the server may have executed writes whose calls failed.
     func verify(acknowledged: [Int64], unknown: Int) -> [String] {
         var found = violations
         let expected = Set(acknowledged)
         let seen = Set(revisions)
+
         let missing = expected.subtracting(seen)
         if let first = missing.min() {
             found.append("watch of \(name): \(missing.count) events are missing, the first of revision \(first)")
         }
+
         let extra = seen.subtracting(expected)
         if extra.count > unknown, let first = extra.min() {
             found.append("watch of \(name): \(extra.count) events belong to no write, the first of revision \(first)")

@@ -45,9 +45,11 @@ struct WatchWorkload: Sendable {
                 let sent = event.value.loadUnaligned(as: UInt64.self)
                 lag.add(now > sent ? now - sent : 0)
             }
+
             guard let reply else { return note("malformed watch response") }
             if reply.isCreated { created += 1 }
             if reply.isCanceled { note("a watch was cancelled") }
+
             guard reply.events > 0 else { return }
             if let before = delivered[reply.watchID], first <= before { note("an event came twice or out of order") }
             delivered[reply.watchID] = last
@@ -82,6 +84,7 @@ struct WatchWorkload: Sendable {
             value.withUnsafeMutableBytes {
                 $0.storeBytes(of: NIODeadline.now().uptimeNanoseconds, as: UInt64.self)
             }
+
             number = (number + 1) % keys
             let key = FillSource.key(WatchWorkload.prefix, number)
             return LoadCall(path: RPCPath(.put), message: RequestBytes.put(key: key, value: value), operation: 0)
@@ -101,6 +104,7 @@ struct WatchWorkload: Sendable {
             let counters = try await open(harness)
             let watched = target.serverUsage()
             progress.end()
+
             var measured = settings
             measured.warmUp = .zero
             var warmUp = settings.warmUpPlan
@@ -110,6 +114,7 @@ struct WatchWorkload: Sendable {
             }
             if settings.warmUp > .zero { _ = try await harness.run(warmUp, title: "warm-up", makeSource) }
             _ = await settle(counters, expected: nil)
+
             for counter in counters { _ = await counter.onLoop { $0.begin() } }
             var report = try await SimpleWorkloads.measure(
                 harness, measured, workload: "watch", operations: ["put"],
@@ -117,6 +122,7 @@ struct WatchWorkload: Sendable {
                     ("watchers", "\(watchers)"), ("streams", "\(streams)"), ("val-size", "\(valueBytes)"),
                     ("prev-kv", "\(withPrevious)"),
                 ], makeSource)
+
             let puts = Int(report.result.calls)
             progress.begin("waiting for the last events")
             let seen = await settle(counters, expected: puts * eventsPerPut)
@@ -124,10 +130,12 @@ struct WatchWorkload: Sendable {
                 // The server still sends events after it has acknowledged the last put, so its usage is read again.
                 report.server = ServerUse(before: use.before, after: after)
             }
+
             if keys != nil, let unwatched, let watched {
                 let bytes = watched.anonymousBytes - unwatched.anonymousBytes
                 report.figures.append(("server_bytes_per_watch", Double(bytes) / Double(watchers)))
             }
+
             try await conclude(&report, counters, puts: puts, seen: seen)
             return report
         }
@@ -143,6 +151,7 @@ struct WatchWorkload: Sendable {
             lag.merge(part.0)
             report.failures += part.1
         }
+
         report.figures.append(("events", Double(seen)))
         report.figures.append(("events_per_second", Double(seen) / report.seconds))
         if let server = report.server, server.cpuMicroseconds > 0 {
@@ -151,12 +160,13 @@ struct WatchWorkload: Sendable {
         for (name, fraction) in [("p50", 0.5), ("p99", 0.99), ("p999", 0.999)] {
             report.figures.append(("event_lag_\(name)_ms", Double(lag.percentile(fraction)) / 1e6))
         }
+
         if seen != puts * eventsPerPut {
             report.failures.append("watchers got \(seen) events of \(puts * eventsPerPut)")
         }
     }
 
-    /// Neighbouring watchers share a key, and have different streams.
+    /// Returns the request that creates a watch. If `keys` is set, consecutive watchers watch the same key.
     private func request(_ watcher: Int) -> [UInt8] {
         RequestBytes.watch(
             key: keys == nil ? Self.prefix : FillSource.key(Self.prefix, watcher / eventsPerPut),
@@ -180,6 +190,7 @@ struct WatchWorkload: Sendable {
             guard let counter else { throw .failure("cannot open a watch stream") }
             counters.append(counter)
         }
+
         let deadline = NIODeadline.now() + .seconds(30)
         while NIODeadline.now() < deadline {
             var created = 0
@@ -199,6 +210,7 @@ struct WatchWorkload: Sendable {
             var seen = 0
             for counter in counters { seen += await counter.onLoop { $0.events } ?? 0 }
             if let expected, seen >= expected { return seen }
+
             if seen != last {
                 last = seen
                 lastChange = .now()
