@@ -1,1 +1,1 @@
-"""The life test for hosts: see docs/internals/host-life-test.md."""
+"""The life test for hosts: see docs/internals/testing.md."""

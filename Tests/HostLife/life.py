@@ -88,6 +88,7 @@ def live(lab: Lab, seed: int, options: argparse.Namespace) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/host-life", description="Lets hosts with k3s live through mishaps.")
+    parser.epilog = f"The events are: {', '.join(EVENTS)}."
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of the first life (default: the time)")
     parser.add_argument("--steps", type=int, default=20, help="of each life (default: 20)")
     parser.add_argument("--total", type=int, default=1, help="begins lives until this many steps have passed")

@@ -13,7 +13,7 @@ class Manuals(Case):
         names = ["backups", "certificates", "full-store", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
-        guides += ["docs/reference/backups-by-hand.md", "docs/reference/restore-by-hand.md"]
+        guides += ["docs/reference/backups-by-hand.md"]
         guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "install", "statefulset"]]
         untested = [(path, heading) for path in ["README.md", "docs/reference/objects.md", *guides]
                     for heading, commands in sections(path).items()

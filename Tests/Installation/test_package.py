@@ -202,7 +202,7 @@ class ThreeHosts(Case):
 
     def back_up_and_restore(self):
         [save] = blocks("docs/reference/backups-by-hand.md", "One backup")
-        restore, start, check = blocks("docs/reference/restore-by-hand.md", "A cluster with your own certificates")
+        restore, start, check = blocks("docs/reference/backups-by-hand.md", "A cluster with your own certificates")
         self.first.run(save + "martletctl put /state second")
         for host in self.hosts[1:]:
             run(f"cp {self.first.home}/backup {host.home}")

@@ -16,7 +16,7 @@ class Restore(Case):
         return hosts
 
     def test_one_member(self) -> None:
-        restore, check = blocks("docs/reference/restore-by-hand.md", "One member")
+        restore, check = blocks("docs/reference/backups-by-hand.md", "One member")
         schedule, verify = blocks("docs/reference/backups-by-hand.md", "Scheduled backups")
         [host] = self.install(1)
         host.run("systemctl start martlet\n" + SAVE)
@@ -30,7 +30,7 @@ class Restore(Case):
         self.assertEqual(host.run(READ), "scheduled")
 
     def test_cluster_with_tokens(self) -> None:
-        stop, restore, rejoin, check = blocks("docs/reference/restore-by-hand.md", "A cluster with tokens")
+        stop, restore, rejoin, check = blocks("docs/reference/backups-by-hand.md", "A cluster with tokens")
         found, variables = blocks(GUIDE, "Found the cluster")
         make_token, join = blocks(GUIDE, "Add a member")
         founder, joiner = hosts = self.install(2)

@@ -1,1 +1,1 @@
-"""The life test: a seeded series of mishaps and commands on real members. docs/internals/life-test.md describes it."""
+"""The life test: a seeded series of mishaps and commands on real members. docs/internals/testing.md describes it."""

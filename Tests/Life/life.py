@@ -171,6 +171,7 @@ def parse_seeds(text: str) -> Iterable[int]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/life", description="Lets clusters live through mishaps.")
+    parser.epilog = f"The events are: {', '.join(EVENTS)}."
     parser.add_argument("programs", type=lambda path: pathlib.Path(path).absolute(), help="has martlet and martletctl")
     parser.add_argument("--seeds", type=parse_seeds, default=f"{int(time.time())}..", help="such as 1,2,3 or 100..")
     parser.add_argument("--steps", type=int, default=20, help="of each life (default: 20)")

@@ -1,4 +1,4 @@
-// martlet-simulate: runs the simulator from the command line. See docs/internals/simulator.md.
+// martlet-simulate: runs the simulator from the command line. See docs/internals/testing.md.
 
 import ArgumentParser
 import Glibc
