@@ -28,6 +28,7 @@ package enum Suite {
         for item in cases where !areas.contains(item.area) {
             throw SuiteError("\(item.id): there is no area \(item.area)")
         }
+
         let order = Dictionary(uniqueKeysWithValues: areas.enumerated().map { ($1, $0) })
         let indexed = cases.enumerated().sorted { left, right in
             (order[left.element.area] ?? 0, left.offset) < (order[right.element.area] ?? 0, right.offset)

@@ -20,7 +20,7 @@ struct ConformanceCommand: AsyncParsableCommand {
         version: "martlet-conformance \(Release.version)",
         subcommands: [RunCommand.self, ListCommand.self, MatrixCommand.self], defaultSubcommand: RunCommand.self)
 
-    /// Runs the command from the command line and ends the process with its exit status.
+    /// Runs the command from the command line and exits with its status.
     static func runToEnd() async -> Never {
         do {
             var command = try parseAsRoot(ProcessArguments.words)
@@ -42,11 +42,12 @@ struct CasesOption: ParsableArguments {
         help: ArgumentHelp("The directory of the case files, in place of the shipped ones.", valueName: "directory"))
     var cases: String?
 
-    /// Loads the cases from the given directory. Without one it takes those that were shipped with the program, in the
-    /// tarball or the Debian package, and otherwise those of the working directory or of the checkout that built it.
+    /// Loads the cases from `--cases`. Without that option it searches the directories of the tarball and the Debian
+    /// package, then the working directory, and then the checkout in which the binary was built.
     func load() throws -> [Case] {
         if let cases { return try Suite.load(directory: cases) }
-        // A program that was found through PATH has no directory in its name.
+
+        // The first argument lacks the directory if the binary was found through PATH.
         let program = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         var directory = URL(fileURLWithPath: program ?? ProcessArguments.programPath).resolvingSymlinksInPath()
         let home = directory.deletingLastPathComponent().path
@@ -55,6 +56,7 @@ struct CasesOption: ParsableArguments {
             directory.deleteLastPathComponent()
             candidates.append(directory.path + "/conformance/cases")
         }
+
         for candidate in candidates where FileManager.default.fileExists(atPath: candidate) {
             return try Suite.load(directory: candidate)
         }

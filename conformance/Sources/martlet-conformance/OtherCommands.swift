@@ -40,6 +40,7 @@ struct MatrixCommand: AsyncParsableCommand {
             guard parts.count == 2 else { throw ValidationError("\(text): NAME=FILE is expected") }
             return (name: parts[0], report: try RunReport(json: try String(contentsOfFile: parts[1], encoding: .utf8)))
         }
+
         var text = brief ? Matrix(columns).briefMarkdown : Matrix(columns).markdown
         if let append { text += "\n" + (try String(contentsOfFile: append, encoding: .utf8)) }
         if let output {

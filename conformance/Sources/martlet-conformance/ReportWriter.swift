@@ -38,6 +38,7 @@ final class ReportWriter: Sendable {
                 fflush(nil)
                 return
             }
+
             try Data(report.text(format).utf8).write(to: URL(fileURLWithPath: path))
             if let reason = report.stopReason { printError(reason + "\n") }
             printError(report.summary + "\n")

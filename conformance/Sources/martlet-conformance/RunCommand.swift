@@ -53,6 +53,7 @@ struct RunCommand: AsyncParsableCommand {
             printError("martlet-conformance: \(error)\n")
             throw ExitCode(2)
         }
+
         if result.hasRequiredFailure { throw ExitCode(1) }
         if !result.isSuccess { throw ExitCode(2) }
     }
@@ -62,6 +63,7 @@ struct RunCommand: AsyncParsableCommand {
             throw SuiteError("\(format) is not a report format: use table, json, junit or markdown")
         }
         try checkReportFile()
+
         let cases = try casesOption.load()
         var options = try makeOptions()
         let launcher = try serverCommand.map { try ServerLauncher(command: $0) }
@@ -101,6 +103,7 @@ struct RunCommand: AsyncParsableCommand {
             ("--endpoints", endpoints), ("--cacert", cacert), ("--cert", cert), ("--key", key),
             ("--server-command", serverCommand), ("--level", choice.level), ("--cases", casesOption.cases),
         ]
+
         var words = [ProcessArguments.programPath]
         for case (let name, let value?) in values { words += [name, value] }
         if members > 1 { words += ["--members", "\(members)"] }
@@ -112,6 +115,7 @@ struct RunCommand: AsyncParsableCommand {
     /// Checks before the run that the report can be written.
     private func checkReportFile() throws {
         guard let report else { return }
+
         let files = FileManager.default
         var isDirectory = false
         let exists = files.fileExists(atPath: report, isDirectory: &isDirectory)
@@ -126,27 +130,32 @@ struct RunCommand: AsyncParsableCommand {
     private func makeOptions() throws -> RunOptions {
         var options = RunOptions()
         options.isExclusive = exclusive
+
         guard 1...7 ~= members else { throw SuiteError("--members must be from 1 to 7") }
         if members > 1, endpoints != nil || serverCommand == nil {
             throw SuiteError("--members needs --server-command, and no --endpoints")
         }
         options.memberCount = members
+
         options.level = try choice.parsedLevel()
         options.selection = try choice.selection()
         guard 1...3600 ~= timeout else { throw SuiteError("--timeout must be from 1 to 3600 seconds") }
         options.patience = .seconds(timeout)
         options.command = repeatCommand
         options.stopsAtFirstFailure = failFast
+
         if let deviations {
             guard let server else { throw SuiteError("--deviations needs --server, which names an entry of that file") }
             options.deviations = try Deviations(file: deviations, server: server)
         }
+
         guard let endpoints else { return options }
         let parsed = try endpoints.split(separator: ",").map { text in
             guard let endpoint = Endpoint(String(text)) else { throw SuiteError("\(text) is not a valid endpoint") }
             return endpoint
         }
         if parsed.isEmpty { throw SuiteError("--endpoints is empty") }
+
         let usesTLS = cacert != nil || cert != nil || parsed.contains { $0.security == .tls }
         let tls = usesTLS ? TLSConfiguration.client(trustedCAFile: cacert, certificateFile: cert, keyFile: key) : nil
         options.target = Target(endpoints: parsed, tls: tls)
@@ -158,8 +167,8 @@ struct RunCommand: AsyncParsableCommand {
 private struct Interruption: Error {
     let signal: Int32
 
-    /// Handles signals. After the first one the run cleans up after its current case. A further Ctrl-C, or a clean-up
-    /// that takes too long, ends the program at once. Private servers are ended in both cases.
+    /// Handles signals. The first signal cancels the run, which then cleans up. After a further Ctrl-C, or if the
+    /// clean-up takes too long, the process exits at once. Private servers are killed in both cases.
     struct Watch {
         private static let secondsMax = 15
         private let first = Received()
@@ -175,6 +184,7 @@ private struct Interruption: Error {
                 launcher?.discard()
                 _exit(128 + number)
             }
+
             sources = [SIGINT, SIGTERM].map { [first] number in
                 Glibc.signal(number, SIG_IGN)
                 let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
@@ -215,6 +225,7 @@ final class ProgressDisplay {
 
     func show(_ done: Int, _ all: Int, _ last: CaseResult?, _ next: Case) {
         guard !isQuiet else { return }
+
         if let last, done > shown {
             shown = done
             if case .failed(let message) = last.outcome {
@@ -222,6 +233,7 @@ final class ProgressDisplay {
                 printError((isTerminal ? "\r\u{1b}[K" : "") + "FAIL \(last.id): \(message.prefix(600))\n")
             }
         }
+
         if isTerminal {
             printError("\r\u{1b}[K[\(done)/\(all)] \(failed) failed  \(next.id)")
         } else if done % 100 == 0 {

@@ -13,6 +13,7 @@ package final class MessageStream: Sendable {
 
     private struct State {
         var items: [Item] = []
+        /// The number of elements at the start of `items` that `next` has already returned.
         var taken = 0
         var outcome: RPCStatus?
         /// The first request, beside which the transcript shows the responses.
@@ -68,8 +69,9 @@ package final class MessageStream: Sendable {
                 record(item)
                 return item
             }
+
             if ContinuousClock.now >= deadline || Task.isCancelled {
-                // A shorter wait is a poll, or expects silence.
+                // A shorter wait is a poll or expects silence, so its timeout does not belong in the transcript.
                 if limit > .seconds(2) { record(nil) }
                 return nil
             }

@@ -8,11 +8,12 @@ import Synchronization
 
 /// How much of a store a case may change.
 package enum StoreAccess: Sendable {
-    /// The store may matter to somebody. A case changes only the keys under its prefix, and its own leases.
+    /// The store may contain other clients' data. A case changes only the keys under its prefix, and its own leases.
     case shared
-    /// The store has no foreign keys and no other clients. A case may change all but users, roles and foreign leases.
+    /// The store has no keys from other clients, and no other client uses it. A case may change everything except
+    /// users, roles and leases that it has not created.
     case exclusive
-    /// The suite has started the server.
+    /// The suite has started the server, so a case may change everything.
     case owned
 }
 
@@ -114,7 +115,7 @@ final class RequestGuard: Sendable {
         case .compact, .defragment, .moveLeader, .memberAdd, .memberRemove, .memberUpdate, .memberPromote:
             return allowed(if: access == .exclusive)
 
-        // These are the changes of users and roles, and any method that the API gains.
+        // Changes to users and roles are refused, and so is any method that is added to the API later.
         default: return .refused
         }
     }

@@ -86,6 +86,7 @@ package final class Target: Sendable {
     ) async throws(RPCStatus) -> Response {
         let message: [UInt8]
         do { message = try request.serializedBytes() } catch { throw RPCStatus(.internal, "\(error)") }
+
         let reply = try await unary(method, message, endpoint: endpoint, metadata: metadata, timeout: timeout)
         do { return try Response(serializedBytes: reply) } catch {
             throw RPCStatus(.internal, "the response cannot be decoded: \(error)")

@@ -16,6 +16,7 @@ enum CaseFile {
         guard let files = try? FileManager.default.subpathsOfDirectory(atPath: directory) else {
             throw SuiteError("there is no directory \(directory)")
         }
+
         let paths = files.filter { $0.hasSuffix(".yaml") }.sorted().map { directory + "/" + $0 }
         if paths.isEmpty { throw SuiteError("there are no case files under \(directory)") }
         return try paths.flatMap { path in
@@ -30,6 +31,7 @@ enum CaseFile {
             throw SuiteError("\(file): needs area and cases")
         }
         try check(root, ["area", "cases", "level", "needs", "doc", "flags"], file)
+
         let fileVariables = try variables(root["vars"], "\(file): vars")
         return try items.flatMap { item -> [Case] in
             guard let name = item["name"]?.text else { throw SuiteError("\(file): a case without a name") }
@@ -38,9 +40,11 @@ enum CaseFile {
                 item,
                 ["name", "doc", "level", "until", "needs", "flags", "required", "timeout", "vars", "rows", "steps"],
                 location)
+
             let known = fileVariables.merging(try variables(item["vars"], location)) { _, new in new }
             guard let rows = item["rows"] else { return [try make(item, root, area, name, known, location)] }
             guard let rows = rows.list else { throw SuiteError("\(location): rows is a list") }
+
             return try rows.enumerated().map { index, row in
                 let values = known.merging(try variables(row, location)) { _, new in new }
                 let label = values["row"]?.text ?? String(index + 1)
@@ -58,6 +62,7 @@ enum CaseFile {
         let parsed = try steps.enumerated().map { index, step in
             try Step(step, location: "\(location): step \(index + 1)")
         }
+
         let scope = Scope(prefix: "", variables: variables)
         var fields = FieldCheck(scope)
         try fields.check(parsed)
@@ -97,6 +102,7 @@ enum CaseFile {
         return Dictionary(fields.map { ($0.name, $0.value) }) { _, new in new }
     }
 
+    /// Throws if the map `value` has a field other than `names` and `vars`.
     static func check(_ value: Value, _ names: Set<String>, _ location: String) throws {
         for field in value.fields ?? [] where !names.contains(field.name) && field.name != "vars" {
             throw SuiteError("\(location): \(field.name) is not known here")

@@ -65,7 +65,8 @@ struct FieldCheck {
             let isOperator = field.name.hasPrefix("$")
             let inner = isOperator ? path : path + [field.name]
 
-            // Any other value fails when the case runs. A request may spell a name in camel case, but no response does.
+            // A misspelt field with any other value fails when the case runs, so it needs no check here. A request may
+            // spell a name in camel case, but no response does.
             if !isOperator, Self.matchesAbsence(expand(field.value)) {
                 let isSpeltAsResponse = FieldKind.names.contains(field.name)
                 guard Self.has(type, inner[...]), isSpeltAsResponse || !isResponse else {

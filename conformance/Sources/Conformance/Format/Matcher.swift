@@ -23,6 +23,7 @@ struct Matcher {
                 return try conditions(fields, actual, field, path)
             }
             guard let actual, case .map = actual else { return "\(path): expected a message, got \(describe(actual))" }
+
             for expectedField in fields {
                 let inner = path + "." + expectedField.name
                 let value = actual[expectedField.name]
@@ -40,6 +41,7 @@ struct Matcher {
         guard responses.count == items.count else {
             return "\(path): expected \(items.count) items, got \(responses.count): \(describe(actual))"
         }
+
         for (index, item) in items.enumerated() {
             if let wrong = try mismatch(item, responses[index], field: field, path: "\(path).\(index)") { return wrong }
         }
@@ -53,6 +55,7 @@ struct Matcher {
                 return try mismatch(value, actual, field: field, path: path)
             }
         }
+
         let wanted = try scope.resolve(expected, field: field, method: method)
         guard let actual else {
             if Matcher.isEmpty(wanted) { return nil }
@@ -95,6 +98,7 @@ struct Matcher {
         if let bytes = try scope.construct(fields, FieldKind(field, method: method)) {
             return try scalar(bytes, actual, field, path)
         }
+
         for condition in fields {
             if let wrong = try self.condition(condition, actual, field) {
                 return "\(path): \(wrong), got \(describe(actual))"
@@ -138,6 +142,7 @@ struct Matcher {
         case .bytes(let bytes): text = String(decoding: bytes, as: UTF8.self)
         case let other: text = other?.text ?? ""
         }
+
         let holds =
             switch condition.name {
             case "$match": try text.contains(Matcher.pattern(wanted))
@@ -156,6 +161,7 @@ struct Matcher {
     private func listCondition(_ condition: Value.Field, _ actual: Value?, _ field: String?) throws -> String? {
         let argument = condition.value
         let items = actual?.list ?? []
+
         switch condition.name {
         case "$count":
             return try mismatch(argument, .integer(Int128(items.count))).map { _ in "expected \(argument) items" }

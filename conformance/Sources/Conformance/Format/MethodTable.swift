@@ -157,7 +157,8 @@ package struct Method: Sendable {
             Method(.healthCheck, Grpc_Health_V1_HealthCheckRequest.self, Grpc_Health_V1_HealthCheckResponse.self),
             Method(.healthWatch, Grpc_Health_V1_HealthCheckRequest.self, Grpc_Health_V1_HealthCheckResponse.self),
         ]
-        // Methods that no server implements.
+
+        // No server implements these methods. Cases use them to check the error for an unknown method or service.
         methods += ["/etcdserverpb.KV/NoSuchMethod", "/etcdserverpb.NoSuchService/Range"].map { path in
             Method(
                 String(path.split(separator: ".")[1]), RPCPath(immortal: path), Etcdserverpb_RangeRequest.self,

@@ -39,6 +39,7 @@ package struct Scope: Sendable {
             if let count = value["$times"], let item = value["$of"] {
                 return try items(item, count: try integer(count), method: method)
             }
+
             return .map(
                 try fields.flatMap { entry -> [Value.Field] in
                     let value = try resolve(entry.value, field: entry.name, method: method)
@@ -81,6 +82,7 @@ package struct Scope: Sendable {
     /// The bytes that an operator makes; nil if the map is a message.
     func construct(_ fields: [Value.Field], _ kind: FieldKind) throws -> Value? {
         guard let first = fields.first, first.name.hasPrefix("$") else { return nil }
+
         let argument = try first.value.text.map { try evaluate($0).text ?? "" } ?? ""
         switch first.name {
         case "$raw": return .bytes(Array(argument.utf8))
@@ -101,6 +103,7 @@ package struct Scope: Sendable {
     static func decode(hex text: String) throws -> [UInt8] {
         let digits = Array(text.utf8)
         guard digits.count % 2 == 0 else { throw SuiteError("$hex: \(text) has an odd number of digits") }
+
         return try stride(from: 0, to: digits.count, by: 2).map { position in
             guard let byte = UInt8(String(decoding: digits[position..<position + 2], as: UTF8.self), radix: 16) else {
                 throw SuiteError("$hex: \(text) is not a hexadecimal number")
@@ -120,6 +123,8 @@ package struct Scope: Sendable {
     package func evaluate(_ text: String) throws -> Value {
         if text.contains("${") { return .text(try interpolate(text)) }
         guard text.hasPrefix("$"), text.count > 1 else { return .text(text) }
+
+        // Split the expression into its terms at each plus or minus sign.
         var terms: [(sign: Int128, text: Substring)] = []
         var rest = text[...]
         var sign: Int128 = 1
@@ -131,6 +136,7 @@ package struct Scope: Sendable {
             rest = rest[rest.index(after: end)...]
         }
         if terms.count == 1 { return try variable(terms[0].text.dropFirst()) }
+
         var sum: Int128 = 0
         for term in terms {
             let name = term.text.filter { $0 != " " }
@@ -161,6 +167,7 @@ package struct Scope: Sendable {
             guard let end = rest[start.upperBound...].firstIndex(of: "}") else {
                 throw SuiteError("\(text): ${ without }")
             }
+
             let value = try variable(rest[start.upperBound..<end])
             if case .bytes(let bytes) = value {
                 made += String(decoding: bytes, as: UTF8.self)

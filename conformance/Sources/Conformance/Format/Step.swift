@@ -35,12 +35,14 @@ struct Step: Sendable {
         guard let action = Action.allCases.first(where: { value[$0.rawValue] != nil }) else {
             throw SuiteError("\(location): no known action in \(value)")
         }
+
         self.action = action
         self.value = value
         self.location = location
         steps = try (value["steps"]?.list ?? []).enumerated().map { index, step in
             try Step(step, location: "\(location).\(index + 1)")
         }
+
         try CaseFile.check(value, Step.fields(action).union([action.rawValue, "save", "note"]), location)
         if let expected = value["response"] { try Step.checkNames(expected, location) }
         if let expected = value["list"] { try Step.checkNames(expected, location) }

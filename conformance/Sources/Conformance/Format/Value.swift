@@ -65,6 +65,7 @@ extension Value {
         do { documents = try YAMLNode.documents(in: text) } catch { throw SuiteError("\(file): \(error)") }
         guard let node = documents.first else { throw SuiteError("\(file): the file is empty") }
         guard documents.count == 1 else { throw SuiteError("\(file): the file has several documents") }
+
         try self.init(node, file: file)
     }
 

@@ -29,7 +29,9 @@ package struct RegisterChecker {
     private let operations: [RegisterOperation]
     private var seen: Set<Configuration> = []
 
+    /// A state of the search: the operations that have taken effect, and the register's value after them.
     private struct Configuration: Hashable {
+        /// A bit set with one bit for each element of `operations`.
         var done: [UInt64]
         var value: String?
     }
@@ -45,6 +47,7 @@ package struct RegisterChecker {
         return checker.search(Configuration(done: Array(repeating: 0, count: words), value: initial))
     }
 
+    /// Searches depth first for an order that explains all responses. Operations without a response may be left out.
     private mutating func search(_ start: Configuration) -> Bool {
         var stack = [start]
         seen.insert(start)
@@ -57,6 +60,7 @@ package struct RegisterChecker {
                 earliestEnd = min(earliestEnd, end)
             }
             if isComplete { return true }
+
             for (index, operation) in operations.enumerated() where !Self.isDone(index, here) {
                 // An operation that started after another one had ended comes later in the order.
                 if operation.start > earliestEnd { break }

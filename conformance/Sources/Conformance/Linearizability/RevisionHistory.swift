@@ -59,12 +59,14 @@ package struct RevisionHistory: Sendable {
         var newest: Int64 = 0
         var newestWrite: Int64 = 0
         var next = 0
+
         for operation in byStart {
             while next < byEnd.count, byEnd[next].end < operation.start {
                 newest = max(newest, byEnd[next].revision)
                 if case .write(let revision, _) = byEnd[next].kind { newestWrite = max(newestWrite, revision) }
                 next += 1
             }
+
             if operation.revision < newest {
                 return
                     "an operation answered with revision \(operation.revision) began after one with \(newest) had ended"
@@ -76,6 +78,7 @@ package struct RevisionHistory: Sendable {
         return nil
     }
 
+    /// Checks that each write matches the watch's events, and that each read matches the state at its revision.
     private func contentViolation() -> String? {
         for operation in operations {
             guard case .write(let revision, let changes) = operation.kind else { continue }
@@ -84,10 +87,12 @@ package struct RevisionHistory: Sendable {
                 return "revision \(revision): written \(changes), the watch saw \(logged)"
             }
         }
+
         var states: [String: [(revision: Int64, value: String?)]] = [:]
         for (revision, changes) in log.sorted(by: { $0.key < $1.key }) {
             for change in changes { states[change.key, default: []].append((revision, change.value)) }
         }
+
         for operation in operations {
             guard case .read(let revision, let key, let value, let modRevision) = operation.kind else { continue }
             let last = states[key]?.last { $0.revision <= revision }

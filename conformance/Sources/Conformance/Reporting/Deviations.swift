@@ -39,6 +39,7 @@ package struct Deviations: Sendable {
     package init(yaml text: String, file: String, server: String) throws {
         let root = try Value(yaml: text, file: file)
         guard let list = root[server] else { throw SuiteError("\(file): there is no entry for the server \(server)") }
+
         entries = try (list.list ?? []).map { entry in
             guard let id = entry["case"]?.text, let reason = entry["reason"]?.text else {
                 throw SuiteError("\(file): \(server): a deviation needs case and reason")

@@ -30,6 +30,7 @@ package struct Matrix {
             part.results.removeAll { $0.area != "kubernetes" }
             return (name: name, report: part)
         }
+
         var text = "# Conformance report\n\n"
         text += "`make conformance` writes this page.\n"
         text += "A case **deviates** if it fails for a known reason, which is listed below. It is **skipped** if it "
@@ -47,6 +48,7 @@ package struct Matrix {
             text += "\(report.count("pass")) | \(report.count("FAIL")) | \(report.count("deviates")) | "
             text += "\(report.count("skip")) |\n"
         }
+
         for (name, report) in columns {
             if let reason = report.stopReason { text += "\n**\(name):** \(reason)\n" }
         }
@@ -61,6 +63,7 @@ package struct Matrix {
                 text += "| \(name) | `\(result.id)` | \(Matrix.cell(reason)) |\n"
             }
         }
+
         if text.isEmpty { return "" }
         return "## Known differences\n\n| server | case | reason |\n|---|---|---|\n" + text + "\n"
     }
@@ -73,6 +76,7 @@ package struct Matrix {
                 text += "| \(name) | `\(result.id)` | \(Matrix.cell(message)) |\n"
             }
         }
+
         if text.isEmpty { return "" }
         return "## Failures\n\n| server | case | message |\n|---|---|---|\n" + text + "\n"
     }
@@ -87,9 +91,11 @@ package struct Matrix {
                 }
             }
         }
+
         let outcomes = columns.map { column in
             Dictionary(column.report.results.map { ($0.id, $0.outcome.word) }) { first, _ in first }
         }
+
         var text = ""
         var area = ""
         for result in order {
@@ -98,6 +104,7 @@ package struct Matrix {
                 text += "\n## \(area)\n\n| case | since | " + columns.map(\.name).joined(separator: " | ") + " |\n"
                 text += "|---|---|" + String(repeating: "---|", count: columns.count) + "\n"
             }
+
             let name = result.id.dropFirst(area.count + 1)
             text += "| \(name): \(Matrix.cell(result.doc)) | \(result.level) | "
             text += outcomes.map { $0[result.id] ?? "-" }.joined(separator: " | ") + " |\n"

@@ -19,17 +19,20 @@ extension RunReport {
         for area in Suite.areas {
             let some = results.filter { $0.area == area }
             if some.isEmpty { continue }
+
             func count(_ word: String) -> String { pad(String(some.count { $0.outcome.word == word }), 6, left: true) }
             let seconds = Format.fixed(some.reduce(0) { $0 + $1.seconds }, 2)
             text += pad(area, 12) + count("pass") + count("FAIL") + count("deviates") + count("skip")
             text += pad(seconds, 10, left: true) + "\n"
         }
+
         for result in results where result.outcome != .passed {
             text += "\n\(pad(result.outcome.word, 9)) \(result.id)\(result.isRequired ? "" : " (not required)")\n"
             if case .skipped = result.outcome {} else { text += "          \(result.doc)\n" }
             text += "          \(result.outcome.message)\n"
             for line in result.details where result.outcome.isFailure { text += "          \(line)\n" }
         }
+
         if let stopReason { text += "\n\(stopReason)\n" }
         return text + "\n" + summary + "\n"
     }
@@ -53,6 +56,7 @@ extension RunReport {
             } else if !result.outcome.message.isEmpty {
                 fields.append(field("message", .text(result.outcome.message)))
             }
+
             if !result.calls.isEmpty {
                 let calls = result.calls.map {
                     [field("request", .text($0.request)), field("response", .text($0.response))]
@@ -79,14 +83,17 @@ extension RunReport {
         guard let version = root["version"]?.text, let level = root["level"]?.text.flatMap({ Level($0) }),
             let items = root["results"]?.list
         else { throw SuiteError("this is not a report of martlet-conformance") }
+
         self.init(
             endpoints: root["endpoints"]?.list?.compactMap(\.text) ?? [], version: version, level: level,
             memberCount: Int(root["members"]?.integer ?? 1))
         stopReason = root["stopped"]?.text
+
         results = try items.map { item in
             guard let id = item["id"]?.text, let word = item["outcome"]?.text,
                 let level = item["level"]?.text.flatMap({ Level($0) })
             else { throw SuiteError("a result without id, level or outcome") }
+
             let message = item["message"]?.text ?? ""
             let outcome: Outcome =
                 switch word {
@@ -117,12 +124,14 @@ extension RunReport {
             }
             return made
         }
+
         let failures = results.count { if case .failed = $0.outcome { true } else { false } }
         var text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
         // An incomplete run has one more test, with an error, so that no CI system shows it as a success.
         let errors = stopReason == nil ? 0 : 1
         text += "<testsuite name=\"conformance\" tests=\"\(results.count + errors)\" failures=\"\(failures)\" "
         text += "skipped=\"\(results.count - failures - count("pass"))\" errors=\"\(errors)\">\n"
+
         for result in results {
             let name = String(result.id.dropFirst(result.area.count + 1))
             text += "  <testcase classname=\"\(result.area)\" name=\"\(escaped(name))\" "
@@ -137,6 +146,7 @@ extension RunReport {
                 text += ">\n    <skipped message=\"\(escaped(result.outcome.message))\"/>\n  </testcase>\n"
             }
         }
+
         if let stopReason {
             text += "  <testcase classname=\"run\" name=\"complete\">\n"
             text += "    <error message=\"\(escaped(stopReason))\"/>\n  </testcase>\n"

@@ -51,7 +51,8 @@ package struct Case: Sendable {
         self.body = body
     }
 
-    /// The area of the case up to release 0.5.0, if it was another one. Selections and deviations may still name it.
+    /// The area of the case up to release 0.5.0, if the case has moved since. Selections and deviations may still name
+    /// that area.
     private var formerArea: String? { area == "guarantees" ? "kubernetes" : nil }
 
     /// `id`, and the ID that the case had in earlier releases.

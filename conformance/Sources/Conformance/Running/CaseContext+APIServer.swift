@@ -9,7 +9,7 @@ import MartletWire
 extension CaseContext {
     static let watchMetadata = [("hasleader", "true")]
 
-    /// No other client writes these keys, so only a broken store has conflicts without end.
+    /// The limit of attempts for one write. No other client writes these keys, so only a broken store reaches it.
     private static let attemptsMax = 10
     private static let endlessConflict = RPCStatus(.aborted, "a write at the revision that was just read keeps failing")
 
@@ -17,6 +17,7 @@ extension CaseContext {
     func createOrUpdate(_ put: Etcdserverpb_PutRequest, endpoint: Int? = nil) async throws(RPCStatus) -> Int64 {
         var operation = Etcdserverpb_RequestOp()
         operation.requestPut = put
+
         for _ in 0..<Self.attemptsMax {
             let known = try await read(put.key, endpoint: endpoint).kvs.first?.modRevision ?? 0
             let response = try await write(operation, put.key, ifAt: known, endpoint: endpoint)

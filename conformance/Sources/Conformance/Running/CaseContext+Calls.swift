@@ -39,6 +39,7 @@ extension CaseContext {
         request.key = key(name)
         request.value = value
         request.lease = lease
+
         if isAPIServer { return try await createOrUpdate(request, endpoint: endpoint) }
         let response: Etcdserverpb_PutResponse = try await call(Method(.put), request, endpoint: endpoint)
         return response.header.revision
@@ -87,6 +88,7 @@ extension CaseContext {
         _ name: String, isPrefix: Bool = false, endpoint: Int? = nil
     ) async throws(RPCStatus) -> (revision: Int64, deleted: Int64) {
         if isAPIServer, !isPrefix { return try await deleteObject(key(name), endpoint: endpoint) }
+
         var request = Etcdserverpb_DeleteRangeRequest()
         request.key = key(name)
         if isPrefix { request.rangeEnd = Data(prefixEnd(prefix + name)) }
@@ -139,6 +141,7 @@ extension CaseContext {
         // An API server always names the first revision, and requires a leader.
         let start = isAPIServer && start == 0 ? try await revision(endpoint: endpoint) + 1 : start
         let metadata = isAPIServer ? metadata + Self.watchMetadata : metadata
+
         let stream = try await open(Method(.watch), endpoint: endpoint, metadata: metadata, on: channel)
         let reader = WatchReader(stream)
         try await reader.create(watchRequest(name, from: start, change))
@@ -229,6 +232,7 @@ package struct WatchReader: Sendable {
             if response.canceled { throw CaseFailure("the watch was cancelled: \(response.cancelReason)") }
             events += response.events
         }
+
         guard events.count == count else { throw CaseFailure("\(events.count) events came, \(count) were expected") }
         return events
     }

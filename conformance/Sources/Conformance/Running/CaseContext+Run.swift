@@ -21,7 +21,8 @@ extension CaseContext {
         }
     }
 
-    /// A task group does not fit here: it would wait for a case that is stuck on a server that hangs.
+    /// Runs the case under a watchdog and returns its error, or nil if it passes. A task group cannot be used, because
+    /// it would wait for a case that is stuck on a hanging server.
     private func failure(of item: Case, _ hasCrashed: @escaping @Sendable () -> Bool) async -> (any Error)? {
         let (errors, continuation) = AsyncStream.makeStream(of: (any Error).self)
         let body = Task {
@@ -31,7 +32,7 @@ extension CaseContext {
         defer { body.cancel() }
 
         let watchdog = Task {
-            // A case may wait several times, one after another.
+            // The limit allows for a case that waits several times, one after another.
             let limit = max(item.timeout, Patience.least * 3)
             let deadline = ContinuousClock.now + limit
             while ContinuousClock.now < deadline, !hasCrashed() { try await Task.sleep(for: .milliseconds(100)) }

@@ -17,7 +17,7 @@ package final class CaseContext: Sendable {
     package let server: PrivateServer?
     /// Starts further servers for a case; nil without `--server-command`.
     package let launcher: ServerLauncher?
-    /// The calls of this context take the forms that Kubernetes' API server sends: see `CaseContext+APIServer`.
+    /// True if calls take the forms that Kubernetes' API server sends; see `CaseContext+APIServer`.
     package let isAPIServer: Bool
 
     private struct Leftovers {
@@ -59,6 +59,7 @@ package final class CaseContext: Sendable {
         let mirror = Mirror(reflecting: value)
         if mirror.displayStyle == .optional { return mirror.children.first.map { text($0.value) } ?? "nothing" }
         if let bytes = value as? Data { return Value.readable(Array(bytes)) }
+
         guard mirror.displayStyle == .collection else { return "\(value)" }
         return "[" + mirror.children.map { text($0.value) }.joined(separator: ", ") + "]"
     }

@@ -11,7 +11,7 @@ struct CleanUp: Sendable {
     func deleteKeys(under prefix: String, isAPIServer: Bool) async {
         let context = CaseContext(target: target, prefix: prefix, level: .v34, isAPIServer: isAPIServer)
         await Task {
-            // An API server deletes no range.
+            // An API server never deletes a range, so a store that serves only Kubernetes need not support that.
             if isAPIServer { return await context.deleteObjects() }
             _ = try? await context.delete("", isPrefix: true)
         }.value

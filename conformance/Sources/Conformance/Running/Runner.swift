@@ -27,7 +27,7 @@ package final class Runner {
     private var crashCount = 0
     private var hasFailedToStart = false
     private var timeInTimeouts = Duration.zero
-    /// The problem, once the endpoints no longer respond.
+    /// The description of the outage if the user's endpoints have stopped responding; otherwise nil.
     private var outage: String?
 
     package init(_ cases: [Case], options: RunOptions, progress: @escaping Progress = { _, _, _ in }) {
@@ -75,6 +75,7 @@ package final class Runner {
             report.results.append(result)
             if result.outcome.isFailure, result.isRequired, options.stopsAtFirstFailure { break }
         }
+
         if let last = ordered.last { progress(report, ordered.count, last) }
         return report
     }
@@ -113,6 +114,7 @@ package final class Runner {
         return "the server hangs: cases have waited \(timeInTimeouts.components.seconds) s for it in vain"
     }
 
+    /// Counts the time since `start` against `RunOptions.timeoutBudget`, if it is long enough to include a timeout.
     private func countTimeout(since start: ContinuousClock.Instant) {
         let elapsed = ContinuousClock.now - start
         if elapsed >= options.patience { timeInTimeouts += elapsed }
@@ -130,7 +132,7 @@ package final class Runner {
         await servers.discardAll()
     }
 
-    /// The prefix of the run's keys. Those of an API server begin with a slash, and some stores rely on that.
+    /// The prefix of the run's keys. An API server's keys begin with a slash, and some stores rely on that.
     private func prefix(_ isAPIServer: Bool) -> String { (isAPIServer ? "/" : "") + "conformance/\(runName)/" }
 
     // MARK: One case
@@ -149,6 +151,7 @@ package final class Runner {
             // A server that rejects the flags of one case can still run the others.
             if item.serverFlags.isEmpty { hasFailedToStart = true }
         }
+
         result.seconds = (ContinuousClock.now - start) / .seconds(1)
         guard case .failed(let message) = result.outcome else { return result }
 
@@ -194,6 +197,7 @@ package final class Runner {
         return result
     }
 
+    /// Fails the case because of a crash or an outage. An outage of the user's endpoints also stops the run.
     private func note(_ problem: String, of store: Servers.Store, in result: inout CaseResult) {
         result.outcome = .failed(result.outcome.isFailure ? "\(problem); \(result.outcome.message)" : problem)
 
@@ -218,7 +222,8 @@ package final class Runner {
         }
         await cleanUp.deleteKeys(under: context.prefix, isAPIServer: context.isAPIServer)
 
-        // A store may hang only on deletions. The time of a failed case is counted as a whole.
+        // A store may hang only on deletions, so the clean-up counts as well. For a failed case, `run` counts the whole
+        // time, including the clean-up.
         if !hasFailed { countTimeout(since: start) }
     }
 }

@@ -38,6 +38,7 @@ package final class ServerLauncher: Sendable {
             try ServerProcess.Settings(
                 command: command, folder: directory.path(UUID().uuidString), name: "member\(number)")
         }
+
         let cluster = members.map(\.clusterEntry).joined(separator: ",")
         for index in members.indices {
             members[index].initialCluster = cluster
@@ -46,6 +47,7 @@ package final class ServerLauncher: Sendable {
             // The command may be a script that runs the server as its child.
             members[index].hasOwnGroup = true
         }
+
         let started = members.map { ServerProcess($0) }
         processes.withLock { $0 += started }
         do {
@@ -65,7 +67,7 @@ package final class ServerLauncher: Sendable {
     }
 }
 
-/// A server that the suite started, and the connections to it. It can be ended and started again.
+/// A server that the suite started, and the connections to it. It can be stopped and started again.
 package final class PrivateServer: Sendable {
     package let target: Target
     private let process: ServerProcess
@@ -104,9 +106,9 @@ package final class PrivateServer: Sendable {
         isStoppedOnPurpose.withLock { $0 = false }
     }
 
-    /// Ends the process with SIGKILL, or gracefully with SIGTERM.
+    /// Stops the process with SIGKILL, or gracefully with SIGTERM.
     package func end(isKilled: Bool) async {
-        // A server that has already exited has crashed, which must not be forgotten.
+        // A server that has already exited has crashed, and `hasCrashed` must keep reporting that.
         isStoppedOnPurpose.withLock { $0 = $0 || process.isRunning }
         await target.close()
         if isKilled { await process.killHard() } else { await process.terminate(within: .seconds(60)) }

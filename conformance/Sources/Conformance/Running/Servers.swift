@@ -13,9 +13,9 @@ final class Servers {
     }
 
     private let options: RunOptions
-    /// Without endpoints, the store for the cases that need no private one.
+    /// The store for the cases that need no private server. The suite starts it only if no endpoints were given.
     private var common: Store?
-    /// The store for the cases that need a private one.
+    /// The store for the cases that need a private server.
     private var separate: Store?
     /// The reason why the endpoints do not count as private, although the user says that they are exclusive.
     private var foreignKeys: String?
@@ -66,6 +66,7 @@ final class Servers {
             guard item.needsNewServer else { return separate }
             await discard(separate)
         }
+
         let store = try await start(flags: item.serverFlags)
         separate = store
         return store
@@ -103,6 +104,7 @@ final class Servers {
         guard let launcher = options.launcher else {
             throw SuiteError("name the server: --endpoints URL, or --server-command COMMAND to start one")
         }
+
         let members = try await launcher.startCluster(of: options.memberCount, flags: flags)
         let target = members.count == 1 ? members[0].target : Target(endpoints: members.flatMap(\.target.endpoints))
         return Store(target: target, access: .owned, members: members)

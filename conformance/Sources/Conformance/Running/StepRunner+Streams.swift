@@ -1,7 +1,7 @@
 import MartletClient
 import MartletTransport
 
-// Steps on streams.
+// These steps use streams and HTTP.
 extension StepRunner {
     func stream(_ step: Step) throws -> (method: Method, stream: MessageStream) {
         guard let name = step.argument.text, let known = streams[name] else {
@@ -14,6 +14,7 @@ extension StepRunner {
         let method = try Method.named(step.value["method"]?.text ?? "Watch/Watch")
         let stream = try await context.open(method, metadata: metadata(step))
         streams[step.argument.text ?? ""] = (method, stream)
+
         guard let request = step.value["request"] else { return }
         try await stream.send(try encode(method, request))
     }
@@ -23,6 +24,7 @@ extension StepRunner {
         let (method, stream) = try stream(step)
         let create = Value.map([.init(name: "create_request", value: step.value["create"] ?? .map([]))])
         try await stream.send(try encode(method, create))
+
         let response = try await next(stream, method, within: .seconds(10).patient, expected: .text("created"))
         try check(
             .map([.init(name: "created", value: .bool(true)), .init(name: "events", value: .null)]), response, method)
@@ -46,6 +48,7 @@ extension StepRunner {
         let (method, stream) = try stream(step)
         let expected = try scope.items(step.value["list"] ?? .list([]))
         let deadline = ContinuousClock.now + (try limit(step, "within", milliseconds: 10_000)).patient
+
         var events: [Value] = []
         while events.count < expected.count {
             let response = try await next(stream, method, within: deadline - .now, expected: expected[events.count])
@@ -60,6 +63,7 @@ extension StepRunner {
             }
             events += response["events"]?.list ?? []
         }
+
         let response = Value.map([.init(name: "events", value: .list(events))])
         try check(.map([.init(name: "events", value: .list(expected))]), response, method)
         try await save(step, response)
@@ -104,6 +108,7 @@ extension StepRunner {
 
     func http(_ step: Step) async throws {
         guard let limit = step.value["eventually"] else { return try await httpOnce(step) }
+
         let deadline = ContinuousClock.now + Duration.milliseconds(Int64(try scope.integer(limit))).patient
         while true {
             do {
@@ -118,6 +123,7 @@ extension StepRunner {
     private func httpOnce(_ step: Step) async throws {
         let words = try scope.evaluate(step.argument.text ?? "").text?.split(separator: " ") ?? []
         guard words.count == 2 else { throw SuiteError("http: METHOD PATH") }
+
         var request = HTTPClient.Request(method: String(words[0]), String(words[1]))
         request.headers = metadata(step)
         if let body = step.value["body"] {
@@ -126,6 +132,7 @@ extension StepRunner {
             if case .bytes(let raw) = value { request.body = raw } else { request.body = Array(value.json.utf8) }
         }
         let response = try await context.target.http([request], endpoint: context.endpoint)[0]
+
         let matcher = Matcher(scope: scope, method: "HTTP")
         var wrong: String?
         if let expected = step.value["status"] {
@@ -138,6 +145,7 @@ extension StepRunner {
         if wrong == nil, let expected = step.value["text"] {
             wrong = try matcher.mismatch(expected, .text(response.text), path: "text")
         }
+
         if step.value["json"] != nil || step.value["save"] != nil {
             guard var json = try? Value(json: response.body) else {
                 throw CaseFailure("no JSON: \(response.text.prefix(300))")
@@ -149,6 +157,7 @@ extension StepRunner {
             }
             try await save(step, json)
         }
+
         if let wrong {
             throw CaseFailure("\(wrong); \(response.status) \(response.text.prefix(200))")
         }

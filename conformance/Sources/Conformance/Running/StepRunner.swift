@@ -89,6 +89,7 @@ final class StepRunner {
 
     private func call(_ step: Step) async throws {
         guard let limit = step.value["eventually"] else { return try await callOnce(step) }
+
         let deadline = ContinuousClock.now + Duration.milliseconds(Int64(try scope.integer(limit))).patient
         while true {
             do {
@@ -105,6 +106,7 @@ final class StepRunner {
         let request = try encode(method, step.value["request"] ?? .map([]))
         let endpoint = step.value["endpoint"]?.text == "other" ? context.endpoint + 1 : context.endpoint
         let timeout = try step.value["timeout"].map { TimeAmount.milliseconds(Int64(try scope.integer($0))) }
+
         let reply: [UInt8]
         do throws(RPCStatus) {
             reply = try await context.target.unary(
@@ -113,6 +115,7 @@ final class StepRunner {
         } catch {
             return try check(step, error)
         }
+
         let response = try method.decode(reply)
         if let expected = step.value["error"] { throw CaseFailure("expected error \(expected), got \(response)") }
         if let expected = step.value["response"] { try check(expected, response, method) }
@@ -137,6 +140,7 @@ final class StepRunner {
         guard let expected = step.value["error"] else {
             throw CaseFailure("expected success, but failed with \(status)")
         }
+
         let actual = Value.map([
             .init(name: "code", value: .text(status.code.wireName)),
             .init(name: "message", value: .text(status.message)),
@@ -170,11 +174,13 @@ final class StepRunner {
     /// Makes a Put or a DeleteRange, or the transaction by which an API server does the same.
     private func write(_ name: String, _ request: Value) async throws -> Value {
         guard context.isAPIServer else { return try await unary(name, request) }
+
         let message = try encode(try Method.named(name), request)
         let revision =
             name == "KV/Put"
             ? try await context.createOrUpdate(Etcdserverpb_PutRequest(serializedBytes: message))
             : try await context.deleteObject(Etcdserverpb_DeleteRangeRequest(serializedBytes: message).key).revision
+
         let header = Value.map([.init(name: "revision", value: .integer(Int128(revision)))])
         return .map([.init(name: "header", value: header)])
     }
@@ -191,6 +197,7 @@ final class StepRunner {
         guard let name = step.argument.text, let id = response["ID"]?.integer else {
             throw CaseFailure("no lease: \(response)")
         }
+
         scope.variables[name] = .integer(id)
         try await save(step, response)
     }

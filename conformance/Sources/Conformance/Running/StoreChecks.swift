@@ -10,14 +10,16 @@ enum StoreChecks {
     /// behind, and the name under which kine stores it.
     private static let ownKeys: Set = ["/registry/health", "compact_rev_key", "compact_rev_key_apiserver"]
 
-    /// The last range contains the others. But kine returns nothing for it, and other stores know only prefixes.
+    /// The key ranges to search for foreign keys. The last range covers all keys, but kine returns nothing for it, and
+    /// other stores support only prefixes.
     private static let ranges: [(key: [UInt8], end: [UInt8])] = [
         (Array("/registry/".utf8), prefixEnd("/registry/")), (Array("/".utf8), prefixEnd("/")),
         ([1], Array("\u{10ffff}".utf8)),
         ([0], [0]),
     ]
 
-    /// No case writes more than half of this to a server that the suite has not started.
+    /// The free space that a store needs below its quota. No case writes more than half of it to a server that the
+    /// suite has not started.
     private static let freeBytesMin: Int64 = 64 << 20
 
     /// Returns whether a key is neither from the store itself, nor under a case's prefix, `conformance/RUN/NUMBER/`.

@@ -18,6 +18,7 @@ struct WatchLog {
     private(set) var eventCount = 0
     private var keysOfLast: Set<Data> = []
     private var states: [Data: State] = [:]
+    /// True if the last response was a fragment, so that the next response may continue its revision.
     private var isFragmentOpen = false
 
     init(isStrict: Bool = true) { self.isStrict = isStrict }
@@ -29,10 +30,12 @@ struct WatchLog {
             // This is a progress response. The caller checks that all events up to its revision have arrived.
             return
         }
+
         if first.kv.modRevision == lastRevision, !isFragmentOpen {
             throw CaseFailure("revision \(lastRevision) is split over two responses, or repeated")
         }
         isFragmentOpen = response.fragment
+
         for event in response.events { try take(event) }
         if isStrict, response.header.revision < lastRevision {
             throw CaseFailure(
@@ -47,13 +50,16 @@ struct WatchLog {
         guard keysOfLast.insert(event.kv.key).inserted else {
             throw CaseFailure("revision \(revision) has an event of one key twice")
         }
+
         lastRevision = revision
         eventCount += 1
         counts[revision, default: 0] += 1
+
         let isPut = event.type == .put
         let key = String(decoding: event.kv.key, as: UTF8.self)
         changes[revision, default: []].append(
             .init(key, isPut ? String(decoding: event.kv.value, as: UTF8.self) : nil))
+
         try checkPrevious(event, key)
         states[event.kv.key] = State(value: isPut ? event.kv.value : nil, revision: revision)
     }
@@ -65,6 +71,7 @@ struct WatchLog {
         if !isCreation, !event.hasPrevKv {
             throw CaseFailure("the event of \(key) at \(revision) has no previous pair")
         }
+
         guard event.hasPrevKv, let known = states[event.kv.key] else { return }
         guard event.prevKv.value == known.value, !isStrict || event.prevKv.modRevision == known.revision else {
             throw CaseFailure(

@@ -24,7 +24,7 @@ final class WriteLoad: Sendable {
     /// The newest acknowledged revision.
     var newestRevision: Int64 { newest.withLock { $0 } }
 
-    /// True if all clients of `run` have ended.
+    /// True if all clients of `run` have finished.
     var isDone: Bool { isEnded.withLock { $0 } }
 
     func stop() { isStopped.withLock { $0 = true } }
@@ -51,6 +51,7 @@ final class WriteLoad: Sendable {
             let filler = String(repeating: "x", count: valueBytes)
             let key = "\(name)\(writer)-\(random.next(in: 0..<20))"
             let value = "\(writer).\(number)\(filler)"
+
             do throws(RPCStatus) {
                 switch random.next(in: 0..<10) {
                 case 0:
