@@ -182,8 +182,8 @@ enum ClusterWorkloads {
         var disks: [StallingDisk] = []
         do throws(CommandError) {
             for member in cluster.members {
-                let folder = member.settings.folder
-                let disk = try StallingDisk(image: folder + "/image", directory: folder + "/disk")
+                let directory = member.settings.folder
+                let disk = try StallingDisk(image: directory + "/image", directory: directory + "/disk")
                 disks.append(disk)
                 member.settings.dataDirectory = disk.directory + "/data"
             }
@@ -239,7 +239,7 @@ enum ClusterWorkloads {
         try? await Task.sleep(for: .seconds(5))
         let writer = PacedWriter(cluster.members[leader], perSecond: joinWritesPerSecond)
         try? await Task.sleep(for: .seconds(3))
-        let quiet = writer.take().p99
+        let p99Before = writer.take().p99
 
         let newcomer = try cluster.newcomer()
         var request = Etcdserverpb_MemberAddRequest()
@@ -253,7 +253,7 @@ enum ClusterWorkloads {
         let begin = NIODeadline.now()
         try CommandError.wrap(newcomer.launch)
         let seconds = try await waitUntilCaughtUp(cluster, newcomer: 3, leader: leader, since: begin)
-        let busy = writer.take().p99
+        let p99WhileJoining = writer.take().p99
 
         let failures = await writer.stop()
         await client.close()
@@ -261,8 +261,8 @@ enum ClusterWorkloads {
 
         return [
             (CompareMetric(name: "time to catch up", unit: "s", isBetterLower: true), seconds),
-            (CompareMetric(name: "write p99 before", unit: "ms", isBetterLower: true), quiet),
-            (CompareMetric(name: "write p99 meanwhile", unit: "ms", isBetterLower: true), busy),
+            (CompareMetric(name: "write p99 before", unit: "ms", isBetterLower: true), p99Before),
+            (CompareMetric(name: "write p99 meanwhile", unit: "ms", isBetterLower: true), p99WhileJoining),
         ]
     }
 
@@ -274,9 +274,9 @@ enum ClusterWorkloads {
         while NIODeadline.now() < limit {
             guard cluster.members[newcomer].isRunning else { throw .failure("the new member has exited") }
 
-            if let ahead = try? await cluster.client(leader).status(),
-                let behind = try? await cluster.client(newcomer).status(),
-                behind.header.revision >= ahead.header.revision
+            if let leaderStatus = try? await cluster.client(leader).status(),
+                let newcomerStatus = try? await cluster.client(newcomer).status(),
+                newcomerStatus.header.revision >= leaderStatus.header.revision
             {
                 return Double((NIODeadline.now() - begin).nanoseconds) / 1e9
             }

@@ -94,9 +94,13 @@ struct CompareOptions: ParsableArguments {
             }
         }
 
-        let text = json ? report.json.prettyPrinted + "\n" : markdown ? report.markdown() : report.text()
-        Output.write(Array(text.utf8))
+        Output.write(Array(formatted(report).utf8))
         if let failure = report.failures.first { throw .failure(failure) }
+    }
+
+    private func formatted(_ report: CompareReport) -> String {
+        if json { return report.json.prettyPrinted + "\n" }
+        return markdown ? report.markdown() : report.text()
     }
 
     private func selected<Context>(

@@ -59,7 +59,8 @@ struct CompareReport: Sendable {
 
     private static func figure(_ value: Double?) -> String {
         guard let value else { return "-" }
-        return fixedPoint(value, abs(value) >= 1000 ? 0 : abs(value) >= 10 ? 1 : 3)
+        if abs(value) >= 1000 { return fixedPoint(value, 0) }
+        return fixedPoint(value, abs(value) >= 10 ? 1 : 3)
     }
 }
 

@@ -229,7 +229,8 @@ enum CompareWorkloads {
     }
 
     private static func crash(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
-        let (keys, empty) = (context.scaled(1_000_000), try context.server.usage())
+        let keys = context.scaled(1_000_000)
+        let empty = try context.server.usage()
         try await fill(context, keys: keys, valueBytes: 1024, prefix: Array("/registry/pods/default/workload-".utf8))
 
         await context.server.killHard()

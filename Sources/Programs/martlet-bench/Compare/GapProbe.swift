@@ -12,11 +12,11 @@ struct GapProbe: Sendable {
     /// The time between writes to an endpoint, which is the resolution of the measurement.
     private static let interval = Duration.milliseconds(5)
     /// Time limit for a write. A follower may have forwarded it to a leader that is gone.
-    private static let patience = TimeAmount.seconds(15)
+    private static let writeTimeout = TimeAmount.seconds(15)
 
     private let clients: [EtcdClient]
 
-    init(_ servers: [ServerProcess]) { clients = servers.map { $0.client(timeout: Self.patience) } }
+    init(_ servers: [ServerProcess]) { clients = servers.map { $0.client(timeout: Self.writeTimeout) } }
 
     /// Opens the connection to every endpoint by sending one write.
     func warmUp() async throws(CommandError) {
@@ -118,7 +118,8 @@ final class PacedWriter: Sendable {
                 while !Task.isCancelled {
                     let wait = (due - .now()).nanoseconds
                     if wait > 0 { try? await Task.sleep(nanoseconds: UInt64(wait)) }
-                    let (start, key) = (due, number % 10_000)
+                    let start = due
+                    let key = number % 10_000
                     group.addTask { await Self.write(client, key: key, due: start, state) }
                     due = due + interval
                     number += 1

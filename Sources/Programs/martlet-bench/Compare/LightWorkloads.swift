@@ -59,8 +59,10 @@ enum LightWorkloads {
     }
 
     /// Measures the disk's share of a put's latency: a small overwrite in a file, followed by a sync.
-    private static func bareSyncMilliseconds(in folder: String) throws(CommandError) -> Double {
-        let (count, size, path) = (1000, 384, folder + "/sync")
+    private static func bareSyncMilliseconds(in directory: String) throws(CommandError) -> Double {
+        let count = 1000
+        let size = 384
+        let path = directory + "/sync"
         let file = open(path, O_CREAT | O_RDWR | O_CLOEXEC, 0o600)
         defer { close(file) }
 

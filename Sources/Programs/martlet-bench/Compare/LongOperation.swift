@@ -38,7 +38,13 @@ enum LongOperation: String, CaseIterable {
     }
 
     private func prepare(_ client: EtcdClient, _ target: BenchTarget, scale: Double) async throws {
-        if self == .revoke { _ = try await client.leaseGrant(.with { ($0.id, $0.ttl) = (Self.lease, 3600) }) }
+        if self == .revoke {
+            _ = try await client.leaseGrant(
+                .with {
+                    $0.id = Self.lease
+                    $0.ttl = 3600
+                })
+        }
 
         let (keys, versions) =
             switch self {
@@ -80,12 +86,19 @@ enum LongOperation: String, CaseIterable {
         switch self {
         case .delete:
             let prefix = SimpleWorkloads.listPrefix
-            let (key, end) = (Data(prefix), Data(KeyRange.prefixEnd(prefix)))
-            _ = try await client.deleteRange(.with { ($0.key, $0.rangeEnd) = (key, end) })
+            _ = try await client.deleteRange(
+                .with {
+                    $0.key = Data(prefix)
+                    $0.rangeEnd = Data(KeyRange.prefixEnd(prefix))
+                })
         case .revoke: _ = try await client.leaseRevoke(.with { $0.id = Self.lease })
         case .compact:
             let revision = try await client.status().header.revision
-            _ = try await client.compact(.with { ($0.revision, $0.physical) = (revision, true) })
+            _ = try await client.compact(
+                .with {
+                    $0.revision = revision
+                    $0.physical = true
+                })
         }
     }
 }

@@ -68,7 +68,10 @@ final class LoadHarness: Sendable {
             var share = plan
             share.rate = plan.rate / Double(loops.count)
             share.total = plan.total.map { $0 / loops.count + (index < $0 % loops.count ? 1 : 0) }
-            let (eventLoop, connections, plan) = (loop.eventLoop, loop.connections, share)
+            let eventLoop = loop.eventLoop
+            let connections = loop.connections
+            let plan = share
+
             return eventLoop.flatSubmit {
                 LoadLoop(
                     eventLoop: eventLoop, connections: connections, source: makeSource(index), plan: plan,

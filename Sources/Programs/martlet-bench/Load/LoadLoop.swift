@@ -82,7 +82,7 @@ final class LoadLoop {
     private var nextDue = NIODeadline.now()
     private let interval: TimeAmount
     /// True while a timer is set for the next call that the rate allows.
-    private var isWaiting = false
+    private var isTimerSet = false
     private var isFinished = false
     private var result: LoadResult
     private let promise: EventLoopPromise<LoadResult>
@@ -166,7 +166,8 @@ final class LoadLoop {
         inFlight -= 1
 
         unreported += 1
-        if unreported >= 1000 || now - reported >= .milliseconds(100) {
+        let isProgressDue = unreported >= 1000 || now - reported >= .milliseconds(100)
+        if isProgressDue {
             onCall(unreported)
             unreported = 0
             reported = now
@@ -196,10 +197,10 @@ final class LoadLoop {
     }
 
     private func wait(until deadline: NIODeadline) {
-        if isWaiting { return }
-        isWaiting = true
+        if isTimerSet { return }
+        isTimerSet = true
         eventLoop.assumeIsolated().scheduleTask(deadline: deadline) {
-            self.isWaiting = false
+            self.isTimerSet = false
             self.fill()
         }
     }

@@ -16,7 +16,8 @@ struct ProcessUsage: Sendable, Equatable {
 
     /// Reads the usage of the process `pid`; nil when there is none or `/proc` cannot be read.
     init?(pid: Int32) {
-        var (clock, time) = (clockid_t(), timespec())
+        var clock = clockid_t()
+        var time = timespec()
         guard let status = Self.file("/proc/\(pid)/status"), clock_getcpuclockid(pid, &clock) == 0,
             clock_gettime(clock, &time) == 0
         else { return nil }

@@ -112,9 +112,9 @@ final class KubeSource: LoadSource {
             return draw < 0
         }
 
-        if isDrawn(Self.updatePercent) { return write(.update, prefix) }
-        if isDrawn(Self.stalePercent) { return write(.staleUpdate, prefix) }
-        if isDrawn(Self.getPercent) { return write(.get, prefix) }
+        if isDrawn(Self.updatePercent) { return callOnExistingObject(.update, prefix) }
+        if isDrawn(Self.stalePercent) { return callOnExistingObject(.staleUpdate, prefix) }
+        if isDrawn(Self.getPercent) { return callOnExistingObject(.get, prefix) }
         if isDrawn(Self.countPercent) {
             let key = Self.prefixes[prefix]
             let message = RequestBytes.range(key: key, end: Self.end(prefix), isCountOnly: true)
@@ -123,7 +123,7 @@ final class KubeSource: LoadSource {
         if isDrawn(Self.listPercent) {
             return list(Page(prefix: prefix, start: Self.prefixes[prefix], revision: 0, rowsBefore: 0, count: 0))
         }
-        return draw % 2 == 0 ? write(.delete, prefix) : create(prefix: prefix)
+        return draw % 2 == 0 ? callOnExistingObject(.delete, prefix) : create(prefix: prefix)
     }
 
     func completed(_ call: LoadCall, reply: UnsafeRawBufferPointer) -> String? {
@@ -212,7 +212,7 @@ final class KubeSource: LoadSource {
 
     /// Returns `operation` for an existing object that has no call in flight. Returns a creation if no such object is
     /// found.
-    private func write(_ operation: Operation, _ prefix: Int) -> LoadCall {
+    private func callOnExistingObject(_ operation: Operation, _ prefix: Int) -> LoadCall {
         let all = objects[prefix]
         for _ in 0..<8 where !all.isEmpty {
             let slot = generator.next(in: 0..<all.count)
@@ -250,7 +250,8 @@ final class KubeSource: LoadSource {
 
         if operation == .staleUpdate {
             if txn.succeeded { return "an update with a stale revision succeeded" }
-            return txn.rows == 1 && txn.firstModRevision == known ? nil : "a failed update returned the wrong object"
+            let returnedCurrentObject = txn.rows == 1 && txn.firstModRevision == known
+            return returnedCurrentObject ? nil : "a failed update returned the wrong object"
         }
 
         guard txn.succeeded else { return "a \(operation.name) with the right revision did not succeed" }
