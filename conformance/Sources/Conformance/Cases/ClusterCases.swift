@@ -25,6 +25,7 @@ enum ClusterCases {
             for endpoint in context.target.endpoints.indices {
                 let status = try await context.status(endpoint: endpoint)
                 if status.leader == status.header.memberID { continue }
+
                 var request = Etcdserverpb_MoveLeaderRequest()
                 request.targetID = status.header.memberID
                 try await context.expectError(.failedPrecondition, "etcdserver: not leader", "MoveLeader at a follower")
@@ -95,6 +96,7 @@ enum ClusterCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 3) }
         defer { load.stop() }
+
         let endpoints = Array(context.target.endpoints.indices)
         for round in 0..<2 {
             var leaderEndpoint = 0
@@ -108,14 +110,17 @@ enum ClusterCases {
                 }
             }
             guard !others.isEmpty else { throw CaseFailure("no member but the leader") }
+
             var request = Etcdserverpb_MoveLeaderRequest()
             request.targetID = others[round % others.count]
             let _: Etcdserverpb_MoveLeaderResponse = try await context.call(
                 Method(.moveLeader), request, endpoint: leaderEndpoint)
+
             let status = try await context.status(endpoint: leaderEndpoint)
             try context.expectEqual(status.leader, request.targetID, "leader afterwards")
             try await Task.sleep(for: .milliseconds(200))
         }
+
         load.stop()
         await writing.value
         let last = try await context.put("load/last", "x")

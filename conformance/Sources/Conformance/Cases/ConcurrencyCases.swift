@@ -63,6 +63,7 @@ enum ConcurrencyCases {
                 }
             }
         }
+
         for (key, entries) in Dictionary(grouping: history.all, by: { $0.key }) {
             let operations = entries.map(\.operation)
             // Any history of failed calls is linearizable.
@@ -82,6 +83,7 @@ enum ConcurrencyCases {
         let value = "\(client)-\(number)"
         let endpoint = client + number
         let start = now()
+
         var kind: RegisterOperation.Kind
         do throws(RPCStatus) {
             switch choice {
@@ -125,6 +127,7 @@ enum ConcurrencyCases {
             }
             try await group.waitForAll()
         }
+
         let operations = history.all
         let last = try await context.put("last", "x")
         var log = WatchLog()
@@ -140,6 +143,7 @@ enum ConcurrencyCases {
         let value = "\(client)-\(number)"
         let endpoint = client + number
         let start = now()
+
         switch choice {
         case 0, 1:
             let revision = try await context.put(name, value, endpoint: endpoint)
@@ -174,6 +178,7 @@ enum ConcurrencyCases {
             }
             try await group.waitForAll()
         }
+
         let end = try await context.get("n")
         try context.expectEqual(end.kvs.first?.value, Data(String(clients * each).utf8), "the counter")
         try context.expectEqual(end.header.revision, first + Int64(clients * each), "revisions used")
@@ -185,6 +190,7 @@ enum ConcurrencyCases {
             guard let row = try await context.get("n", endpoint: endpoint).kvs.first else {
                 throw CaseFailure("the counter is gone")
             }
+
             var request = Etcdserverpb_TxnRequest()
             request.compare = [.modRevision(key, equals: row.modRevision)]
             request.success = [.put(key, String((Int(String(decoding: row.value, as: UTF8.self)) ?? 0) + 1))]
@@ -223,6 +229,7 @@ enum ConcurrencyCases {
                 _ = try await context.txn(request)
             }
         }
+
         for number in 0..<200 {
             let rows = try await context.list("", endpoint: number).kvs
             guard let first = rows.first else { continue }
@@ -249,6 +256,7 @@ enum ConcurrencyCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 3) }
         defer { load.stop() }
+
         var newest: Int64 = 0
         for number in 0..<300 {
             let acknowledged = load.newestRevision
@@ -258,6 +266,7 @@ enum ConcurrencyCases {
                 "a read was answered at revision \(revision) after \(max(newest, acknowledged)) was known")
             newest = revision
         }
+
         load.stop()
         await writing.value
     }

@@ -62,8 +62,10 @@ enum FaultCases {
         ) { context in
             guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
             let revision = try await context.put("a", "1")
+
             await server.end(isKilled: false)
             try await server.start()
+
             let row = try await context.get("a")
             try context.expectEqual(row.kvs.first?.modRevision, revision, "mod revision after the restart")
             try context.expectEqual(try await context.put("a", "2"), revision + 1, "revision of the next write")
@@ -77,8 +79,10 @@ enum FaultCases {
             let first = try await context.put("a", "1")
             let last = try await context.put("a", "2")
             try await context.compact(last, isPhysical: true)
+
             await server.end(isKilled: true)
             try await server.start()
+
             try await context.expectError(
                 .outOfRange, "etcdserver: mvcc: required revision has been compacted", "a read after the restart"
             ) { _ = try await context.get("a", revision: first) }
@@ -95,22 +99,27 @@ enum FaultCases {
         let first = try await context.put("load/first", "x")
         var acknowledged: [Int64: Int] = [first: 1]
         var newest = first
+
         for round in 0..<rounds {
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 4) }
             try await Task.sleep(for: .milliseconds(150))
             try await disturb(context, round)
             try await Task.sleep(for: .milliseconds(20 * round))
+
             await server.end(isKilled: true)
             load.stop()
             await writing.value
             acknowledged.merge(load.acknowledged) { _, new in new }
             newest = max(newest, load.newestRevision)
+
             try await server.start()
             let revision = try await context.revision()
             try context.expect(revision >= newest, "revision \(revision) after \(newest) was acknowledged")
         }
+
         if isCompacted { return try await checkLive(context, newest) }
+
         let last = try await context.put("load/last", "x")
         let watch = try await context.watch("load/", from: first)
         var log = WatchLog()
@@ -133,6 +142,7 @@ enum FaultCases {
             server.signal(SIGSTOP)
             let reading = Task { try await context.get("a", timeout: .seconds(12)) }
             try await Task.sleep(for: .milliseconds(1500))
+
             // The other members of a cluster continue meanwhile, if necessary with a new leader.
             var newest = revision
             if context.target.endpoints.count > 1 {
@@ -140,18 +150,22 @@ enum FaultCases {
                     try await context.put("a", "elsewhere \(round)", endpoint: context.endpoint + 1)
                 }
             }
+
             let late = Task { try await context.get("a", timeout: .seconds(12)) }
             try await Task.sleep(for: .milliseconds(50))
             server.signal(SIGCONT)
+
             if let response = try? await late.value {
                 let read = response.kvs.first?.modRevision ?? 0
                 try context.expect(read >= newest, "revision \(read) read after \(newest) was acknowledged")
             }
+
             // A read that fails is not a stale read.
             if let response = try? await reading.value {
                 let read = response.kvs.first?.modRevision ?? 0
                 try context.expect(read >= revision, "revision \(read) read over a pause, after \(revision)")
             }
+
             _ = try await eventually { try await context.put("a", "again \(round)") }
         }
     }
@@ -175,9 +189,11 @@ enum FaultCases {
             let load = WriteLoad(context)
             await load.run(writers: 2, count: 40)
             let last = try await context.put("load/round\(round)", "x")
+
             let watch = try await context.watch("load/", from: max(first, log.lastRevision + 1))
             while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged)
+
             await server.end(isKilled: round != 1)
             try await server.start()
             let revision = try await context.revision()

@@ -42,11 +42,13 @@ enum GuaranteeCases {
         let load = WriteLoad(context)
         await load.run(writers: 8, count: 200)
         let current = try await context.revision()
+
         for round in 0..<5 {
             let watch = WatchReader(try await context.open(Method(.watch), endpoint: round))
             try await watch.create(context.watchRequest("none") { $0.watchID = 1 })
             try await watch.send(context.watchRequest("load/", from: first) { $0.watchID = 2 })
             for _ in 0..<10 { try await watch.requestProgress() }
+
             var seen: Int64 = 0
             while seen < current {
                 let response = try await watch.nextResponse()
@@ -99,6 +101,7 @@ enum GuaranteeCases {
     private static let previousUnderCompaction: @Sendable (CaseContext) async throws -> Void = { context in
         var watches: [WatchReader] = []
         for number in 0..<6 { watches.append(try await context.watch("load/", endpoint: number)) }
+
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 250) }
         let compacting = Task {
@@ -108,9 +111,11 @@ enum GuaranteeCases {
                 try? await Task.sleep(for: .milliseconds(10))
             }
         }
+
         await writing.value
         compacting.cancel()
         await compacting.value
+
         let last = try await context.put("load/last", "x")
         for watch in watches {
             var log = WatchLog()
@@ -125,6 +130,7 @@ enum GuaranteeCases {
             try await context.put("a", "\(round)")
             let deleted = try await context.delete("a").revision
             try await context.compact(deleted)
+
             let events = try await watch.events(2)
             try context.expectEqual(events[1].type, .delete, "second event")
             try context.expectEqual(events[1].kv.modRevision, deleted, "revision of the delete")
@@ -138,12 +144,15 @@ enum GuaranteeCases {
         let revision = firstPage.header.revision
         try context.expectEqual(firstPage.count, 300, "count of the first page")
         let start = (firstPage.kvs.last?.key ?? Data()) + [0]
+
+        // A compaction at the list's own revision must leave its pages readable.
         try await context.delete("pods/1150")
         try await context.put("pods/1151", "changed")
         try await context.compact(revision)
         let second = try await context.list("pods/", limit: 100, revision: revision) { $0.key = start }
         try context.expectEqual(second.count, 200, "count of the second page")
         try context.expect(second.kvs.allSatisfy { $0.value == Data("x".utf8) }, "the page has later values")
+
         try await context.compact(revision + 1)
         try await context.expectError(
             .outOfRange, "etcdserver: mvcc: required revision has been compacted", "a page at a compacted revision"
@@ -162,10 +171,12 @@ enum GuaranteeCases {
                         compare.key = key
                         compare.target = .version
                         compare.version = round
+
                         var request = Etcdserverpb_TxnRequest()
                         request.compare = [compare]
                         request.success = [.put(key, "\(revision)")]
                         request.failure = [.range(key)]
+
                         let response = try await context.txn(request, endpoint: server)
                         guard !response.succeeded else { return true }
                         let row = response.responses.first?.responseRange.kvs.first
@@ -176,6 +187,7 @@ enum GuaranteeCases {
                 return try await group.reduce(0) { $0 + ($1 ? 1 : 0) }
             }
             try context.expectEqual(winners, 1, "winners of round \(round)")
+
             try await context.compact(revision)
             try await context.expectError(.outOfRange, nil, "a read of the past") {
                 _ = try await context.get("a", revision: revision - 1)

@@ -24,6 +24,7 @@ enum HTTPCases {
             let name = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\""
             let before = try await counter(context, name)
             for number in 0..<25 { try await context.put("a", "\(number)") }
+
             // The server may count a call shortly after it has responded.
             let deadline = ContinuousClock.now + Duration.seconds(5).patient
             while try await counter(context, name) < before + 25, ContinuousClock.now < deadline {
@@ -40,6 +41,7 @@ enum HTTPCases {
                 let response = try await context.target.http("/version", endpoint: context.endpoint)
                 try context.expectEqual(response.status, 200, "status of /version")
             }
+
             try await context.put("a", "1")
             try context.expectEqual(try await watch.events(1).count, 1, "events")
         },

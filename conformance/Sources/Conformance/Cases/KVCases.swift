@@ -15,6 +15,7 @@ enum KVCases {
             let other = try await context.connect(context.endpoint + 1)
             for number in 0..<50 {
                 let revision = try await context.put("a", "\(number)")
+
                 var request = Etcdserverpb_RangeRequest()
                 request.key = context.key("a")
                 let reply = try await other.unary(Method(.range), try request.serializedBytes())
@@ -36,9 +37,11 @@ enum KVCases {
     private static let rangeStream: @Sendable (CaseContext) async throws -> Void = { context in
         for number in 0..<300 { try await context.put("k\(1000 + number)", String(repeating: "x", count: 2000)) }
         let unary = try await context.list()
+
         let stream = try await context.open(Method(.rangeStream))
         try await stream.send(try context.listRequest().serializedBytes())
         stream.finish()
+
         var rows: [Mvccpb_KeyValue] = []
         var last = Etcdserverpb_RangeResponse()
         var parts = 0
@@ -55,6 +58,7 @@ enum KVCases {
             case nil: throw CaseFailure("the stream does not go on")
             }
         }
+
         try context.expect(parts > 1, "600 kB came in one part")
         try context.expectEqual(rows.count, unary.kvs.count, "rows")
         try context.expect(rows == unary.kvs, "the rows differ from those of Range")
@@ -65,9 +69,11 @@ enum KVCases {
     private static let pages: @Sendable (CaseContext) async throws -> Void = { context in
         for number in 0..<200 { try await context.put("p/\(1000 + number)", "first") }
         let whole = try await context.list("p/")
+
         let load = WriteLoad(context, name: "p/")
         let writing = Task { await load.run(writers: 2) }
         defer { load.stop() }
+
         var rows: [Mvccpb_KeyValue] = []
         var start = context.key("p/")
         while true {
@@ -79,6 +85,7 @@ enum KVCases {
             guard page.more, let last = page.kvs.last else { break }
             start = last.key + [0]
         }
+
         load.stop()
         await writing.value
         try context.expect(rows == whole.kvs, "the pages together are not the list of their revision")

@@ -72,6 +72,7 @@ enum KubernetesCases {
         // on a slow one.
         let writing = Task { await load.run(writers: 4) }
         defer { load.stop() }
+
         let asking = Task {
             defer { load.stop() }
             for _ in 0..<15 {
@@ -79,6 +80,7 @@ enum KubernetesCases {
                 try await Task.sleep(for: .milliseconds(100))
             }
         }
+
         let promises = try await WatchCases.follow(context, watch, load, until: writing)
         asking.cancel()
         if promises == 0 { try await watch.progress() }
@@ -89,6 +91,7 @@ enum KubernetesCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 250) }
         defer { load.stop() }
+
         for round in 0..<20 {
             let watch = try await context.watch("load/", from: first, endpoint: round)
             var log = WatchLog(isStrict: false)
@@ -97,6 +100,7 @@ enum KubernetesCases {
             try log.checkComplete(load.acknowledged.filter { $0.key <= goal })
             watch.stream.cancel()
         }
+
         load.stop()
         await writing.value
     }
@@ -105,10 +109,12 @@ enum KubernetesCases {
         let first = try await context.put("load/first", "x")
         let history = WriteLoad(context)
         await history.run(writers: 4, count: 100)
+
         let load = WriteLoad(context, name: "load/more-")
         let writing = Task { await load.run(writers: 2, count: 200) }
         var watches: [WatchReader] = []
         for number in 0..<200 { watches.append(try await context.watch("load/", from: first, endpoint: number)) }
+
         await writing.value
         let last = try await context.put("load/last", "x")
         let all = history.acknowledged.merging(load.acknowledged) { _, new in new }
@@ -122,12 +128,14 @@ enum KubernetesCases {
     private static let guaranteedUpdate: @Sendable (CaseContext) async throws -> Void = { context in
         let key = context.key("configmaps/default/a")
         try await context.put("configmaps/default/a", "0")
+
         try await withThrowingTaskGroup(of: Void.self) { group in
             for client in 0..<6 {
                 group.addTask {
                     guard var row = try await context.get("configmaps/default/a", endpoint: client).kvs.first else {
                         throw CaseFailure("the object is gone")
                     }
+
                     var done = 0
                     while done < 30 {
                         let value = String((Int(String(decoding: row.value, as: UTF8.self)) ?? 0) + 1)
@@ -150,6 +158,7 @@ enum KubernetesCases {
             }
             try await group.waitForAll()
         }
+
         let row = try await context.get("configmaps/default/a").kvs.first
         try context.expectEqual(row?.value, Data("180".utf8), "the object after 180 updates")
     }
@@ -158,12 +167,14 @@ enum KubernetesCases {
         let list = try await context.list("load/")
         let watch = try await context.watch("load/", from: list.header.revision + 1) { $0.progressNotify = true }
         var rows = Dictionary(uniqueKeysWithValues: list.kvs.map { ($0.key, $0) })
+
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4) }
         defer { load.stop() }
+
         for _ in 0..<12 {
-            // Like a consistent list from the API server's cache: asks for the revision and waits until the cache has
-            // reached it.
+            // The API server serves a consistent list from its cache in the same way: it reads the store's revision,
+            // and waits until the cache has reached that revision.
             let wanted = try await context.revision()
             var known: Int64 = 0
             var asked = ContinuousClock.now
@@ -176,6 +187,7 @@ enum KubernetesCases {
                 for event in response.events { rows[event.kv.key] = event.type == .put ? event.kv : nil }
                 known = response.events.last?.kv.modRevision ?? response.header.revision
             }
+
             let made = rows.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             let read = try await context.list("load/", revision: known).kvs
             let isEqual = made.elementsEqual(read) {
@@ -183,6 +195,7 @@ enum KubernetesCases {
             }
             try context.expect(isEqual, "the cache at revision \(known) is not the list of that revision")
         }
+
         load.stop()
         await writing.value
     }
@@ -196,13 +209,14 @@ enum KubernetesCases {
     }
 
     private static let compactionRound: @Sendable (CaseContext) async throws -> Void = { context in
-        // Stores know this key by its name, so it has no prefix. It stays, as it does after an API server.
+        // Stores recognize this key by its name, so it has no prefix. The case leaves it behind, as an API server does.
         let key = Data("compact_rev_key".utf8)
         let revision = try await context.put("a")
         var read = Etcdserverpb_RangeRequest()
         read.key = key
         let known: Etcdserverpb_RangeResponse = try await context.call(Method(.range), read)
         let version = known.kvs.first?.version ?? 0
+
         let watch = WatchReader(try await context.open(Method(.watch)))
         var create = Etcdserverpb_WatchCreateRequest()
         create.key = key
@@ -218,6 +232,7 @@ enum KubernetesCases {
         request.success = [.put(key, "\(revision)")]
         request.failure = [.range(key)]
         try context.expect(try await context.txn(request).succeeded, "the first server has lost the round")
+
         request.success = [.put(key, "0")]
         let second = try await context.txn(request, endpoint: context.endpoint + 1)
         try context.expect(!second.succeeded, "both servers have won the round")
@@ -225,6 +240,7 @@ enum KubernetesCases {
         try context.expectEqual(row?.version, version + 1, "the version that the loser sees")
         try context.expectEqual(row?.value, Data("\(revision)".utf8), "the revision that the loser sees")
         try context.expectEqual(try await watch.events(1)[0].kv.value, row?.value, "the revision that the watch sees")
+
         try await context.compact(revision)
     }
 
@@ -233,9 +249,11 @@ enum KubernetesCases {
         let listed = try await context.list("pods/", limit: 1).header.revision
         try await context.put("pods/b", "new")
         let compacted = try await context.put("pods/b", "newer")
+
         // An API server compacts a revision of five minutes ago. kine keeps the newest thousand revisions in any case.
         await WriteLoad(context).run(writers: 8, count: 150)
         try await context.compact(compacted)
+
         do {
             let page = try await context.list("pods/", limit: 1, revision: listed) { $0.key = context.key("pods/a\0") }
             try context.expectEqual(page.kvs.map(\.value), [Data("old".utf8)], "the next page")
@@ -243,11 +261,13 @@ enum KubernetesCases {
             try context.expectEqual(
                 status.message, "etcdserver: mvcc: required revision has been compacted", "the error of the next page")
         }
+
         let watch = try await context.watch("pods/", from: listed + 1)
         let response = try await watch.nextResponse()
         try context.expect(
             response.compactRevision > 0 || response.events.first?.kv.modRevision == listed + 1,
             "the watch neither begins with revision \(listed + 1), nor is it cancelled with compact_revision")
+
         let current = try await context.list("pods/").kvs.map(\.value)
         try context.expectEqual(current, [Data("old".utf8), Data("newer".utf8)], "a new list")
     }

@@ -64,7 +64,7 @@ enum KubernetesObjectCases {
         try await context.put("events/a", "new", lease: long)
         try await context.put("events/b", "new")
 
-        // The key that still has the old lease shows when that has expired.
+        // The deletion of the one key that still has the old lease shows that this lease has expired.
         _ = try await context.watch("masterleases/", from: created + 1).events(1)
         try context.expectEqual(
             try await context.list("events/").kvs.map(\.key), [context.key("events/a"), context.key("events/b")],

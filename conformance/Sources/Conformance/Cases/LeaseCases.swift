@@ -21,6 +21,7 @@ enum LeaseCases {
                 for index in 0..<2 { try await context.put("k\(number)/\(index)", "v", lease: lease) }
                 leases[lease] = [context.key("k\(number)/0"), context.key("k\(number)/1")]
             }
+
             var deleted: [Int64: Set<Data>] = [:]
             var count = 0
             while count < 400 {
@@ -38,6 +39,7 @@ enum LeaseCases {
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 4) }
             defer { load.stop() }
+
             let watch = try await context.watch("k")
             let start = ContinuousClock.now
             let lease = try await context.grant(ttl: 3)
@@ -45,6 +47,7 @@ enum LeaseCases {
             _ = try await watch.events(2, within: .seconds(15))
             let seconds = (ContinuousClock.now - start) / .seconds(1)
             try context.expect(seconds >= 2.9, "a lease of 3 s ended after \(seconds) s")
+
             load.stop()
             await writing.value
         },
@@ -79,8 +82,10 @@ enum LeaseCases {
             guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
             let lease = try await context.grant(ttl: 60)
             try await context.put("a", "1", lease: lease)
+
             await server.end(isKilled: true)
             try await server.start()
+
             var request = Etcdserverpb_LeaseTimeToLiveRequest()
             request.id = lease
             request.keys = true
@@ -88,6 +93,7 @@ enum LeaseCases {
                 Method(.leaseTimeToLive), request)
             try context.expect(response.ttl > 0 && response.ttl <= 61, "TTL after the restart: \(response.ttl)")
             try context.expectEqual(response.keys, [context.key("a")], "keys after the restart")
+
             let revision = try await context.revoke(lease)
             try context.expectEqual(try await context.get("a").count, 0, "keys after the revoke at \(revision)")
         },
@@ -97,9 +103,11 @@ enum LeaseCases {
     static func keepAlive(_ lease: Int64, at endpoint: Int, _ context: CaseContext) async throws -> Int64 {
         let stream = try await context.open(Method(.leaseKeepAlive), endpoint: endpoint)
         defer { stream.cancel() }
+
         var request = Etcdserverpb_LeaseKeepAliveRequest()
         request.id = lease
         try await stream.send(try request.serializedBytes())
+
         guard case .message(let bytes)? = await stream.next(within: .seconds(5).patient) else {
             throw CaseFailure("no response to a keep-alive on member \(endpoint)")
         }

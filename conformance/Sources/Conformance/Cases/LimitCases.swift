@@ -28,6 +28,7 @@ enum LimitCases {
         ) { context in
             var channels: [Connection] = []
             for number in 0..<200 { channels.append(try await context.connect(number)) }
+
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for channel in channels {
                     group.addTask {
@@ -58,6 +59,7 @@ enum LimitCases {
         }
         try context.expectEqual(
             refusal, RPCStatus(.resourceExhausted, "etcdserver: mvcc: database space exceeded"), "the refusal")
+
         let response: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), Etcdserverpb_AlarmRequest())
         try context.expectEqual(response.alarms.map(\.alarm), [.nospace], "the alarms")
         let errors = try await context.status().errors
@@ -72,17 +74,21 @@ enum LimitCases {
         }
         try context.expectEqual(
             refusal, RPCStatus(.resourceExhausted, "etcdserver: mvcc: database space exceeded"), "the refusal")
+
         try context.expectEqual(try await context.get("k0").count, 1, "a read of a full store")
         let deleted = try await context.delete("k", isPrefix: true)
         try context.expect(deleted.deleted > 20, "deleted \(deleted.deleted) keys of a full store")
+
         try await context.compact(deleted.revision, isPhysical: true)
         let _: Etcdserverpb_DefragmentResponse = try await context.call(
             Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
+
         var disarm = Etcdserverpb_AlarmRequest()
         disarm.action = .deactivate
         disarm.alarm = .nospace
         disarm.memberID = try await context.status().header.memberID
         let _: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), disarm)
+
         let deadline = ContinuousClock.now + Duration.seconds(20).patient
         while true {
             do throws(RPCStatus) {

@@ -25,6 +25,7 @@ enum MaintenanceCases {
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 3) }
             defer { load.stop() }
+
             _ = try await read(context)
             let before = load.newestRevision
             let deadline = ContinuousClock.now + Duration.seconds(5).patient
@@ -32,6 +33,7 @@ enum MaintenanceCases {
                 try context.expect(ContinuousClock.now < deadline, "no write came through after the snapshot")
                 try await Task.sleep(for: .milliseconds(10))
             }
+
             load.stop()
             await writing.value
         },
@@ -42,11 +44,13 @@ enum MaintenanceCases {
             let watch = try await context.watch("load/")
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 3, count: 200) }
+
             for _ in 0..<3 {
                 let _: Etcdserverpb_DefragmentResponse = try await context.call(
                     Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
                 try await Task.sleep(for: .milliseconds(50))
             }
+
             await writing.value
             let last = try await context.put("load/last", "x")
             var log = WatchLog()
@@ -60,6 +64,7 @@ enum MaintenanceCases {
         ) { context in
             let load = WriteLoad(context)
             await load.run(writers: 4, count: 100)
+
             let revision = try await context.revision()
             var request = Etcdserverpb_HashKVRequest()
             request.revision = revision
@@ -79,6 +84,7 @@ enum MaintenanceCases {
         for number in 0..<50 { try await context.put("k\(number)", Data(count: 2000)) }
         let bytes = try await read(context)
         try context.expect(bytes.count > 32, "a snapshot of \(bytes.count) bytes")
+
         let directory = try TemporaryDirectory("snapshot")
         defer { directory.remove() }
         let path = directory.path("snapshot.db")
@@ -93,6 +99,7 @@ enum MaintenanceCases {
         let stream = try await context.open(Method(.snapshot))
         try await stream.send(try Etcdserverpb_SnapshotRequest().serializedBytes())
         stream.finish()
+
         var bytes: [UInt8] = []
         var remaining: UInt64 = .max
         while true {

@@ -16,6 +16,7 @@ enum RevisionCases {
         ) { context in
             var revisions: [Int64] = []
             for number in 0..<30 { revisions.append(try await context.put("a", "\(number)")) }
+
             for compacted in stride(from: 3, to: 30, by: 6) {
                 try await context.compact(revisions[compacted])
                 for number in 0..<30 {
@@ -36,6 +37,7 @@ enum RevisionCases {
         let watch = try await context.watch("load/")
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 250) }
+
         for _ in 0..<15 {
             try await Task.sleep(for: .milliseconds(20))
             let revision = try await context.revision()
@@ -43,15 +45,18 @@ enum RevisionCases {
                 guard error.code == .outOfRange else { throw error }
             }
         }
+
         await writing.value
         let last = try await context.put("load/last", "x")
         var log = WatchLog()
         while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
         try log.checkComplete(load.acknowledged)
+
         var expected: [String: String] = [:]
         for (_, changes) in log.changes.sorted(by: { $0.key < $1.key }) {
             for change in changes { expected[change.key] = change.value }
         }
+
         let rows = try await context.list("load/").kvs
         try context.expectEqual(rows.count, expected.count, "live keys")
         for row in rows {

@@ -66,9 +66,11 @@ enum TLSCases {
                 let watch = try await inner.watch("a")
                 let revision = try await inner.put("a", "1")
                 try context.expectEqual(try await watch.events(1).first?.kv.modRevision, revision, "revision over TLS")
+
                 let large = Data(count: 1_000_000)
                 try await inner.put("b", large)
                 try context.expect(try await inner.get("b").kvs.first?.value == large, "1 MB over TLS")
+
                 let health = try await server.target.http("/health")
                 try context.expectEqual(health.status, 200, "status of /health over TLS")
                 await inner.disconnect()
@@ -112,6 +114,7 @@ enum TLSCases {
                     case .served(let lines): (true, lines)
                     case .refused(let lines): (false, lines)
                     }
+
                 for line in all {
                     let line = line.replacing("PORT", with: String(server.clientPort))
                     let response = try await Shell.run(line)
@@ -121,6 +124,7 @@ enum TLSCases {
                         "\(wanted ? "not served" : "served"): \(line): \(response.output.suffix(300))"
                     )
                 }
+
                 // Clients with a valid certificate must still be served.
                 let inner = CaseContext(target: server.target, prefix: context.prefix, level: context.level)
                 _ = try await inner.revision()
@@ -128,6 +132,7 @@ enum TLSCases {
         }
     }
 
+    /// Starts a server with new certificates, runs `body`, and discards the server.
     private static func with(
         _ context: CaseContext, authenticatesClients: Bool = true,
         _ body: (TLSFiles, PrivateServer) async throws -> Void
@@ -135,12 +140,14 @@ enum TLSCases {
         guard let launcher = context.launcher else {
             throw CaseSkip("starts a server of its own: needs --server-command")
         }
+
         let files = try await TLSFiles(in: launcher.directoryPath)
         var flags = ["--cert-file", files.path("server.crt"), "--key-file", files.path("server.key")]
         if authenticatesClients { flags += ["--client-cert-auth", "--trusted-ca-file", files.path("ca.crt")] }
         let client = TLSConfiguration.client(
             trustedCAFile: files.path("ca.crt"), certificateFile: files.path("client.crt"),
             keyFile: files.path("client.key"))
+
         let server = try await launcher.start(flags: flags, tls: client)
         do {
             try await body(files, server)
@@ -158,13 +165,16 @@ enum TLSCases {
                 "openssl s_client -connect 127.0.0.1:\(server.clientPort) \(files.client) </dev/null 2>/dev/null "
                 + "| openssl x509 -noout -serial"
             let before = try await Shell.run(line).output
+
             try await files.issue("new", serial: 99)
             _ = try await Shell.run(
                 "mv \(files.path("new.key")) \(files.path("server.key")) && "
                     + "mv \(files.path("new.crt")) \(files.path("server.crt"))")
+
             let deadline = ContinuousClock.now + Duration.seconds(10).patient
             while true {
                 let shown = try await Shell.run(line).output
+                // openssl prints the serial number 99 in hexadecimal.
                 if shown != before, shown.contains("63") { return }
                 try context.expect(ContinuousClock.now < deadline, "still shown: \(shown)")
                 try await Task.sleep(for: .milliseconds(200))
@@ -216,6 +226,7 @@ struct TLSFiles: Sendable {
     func issue(_ name: String, serial: Int, authority: String = "ca", days: Int = 2) async throws {
         let text = "subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage=serverAuth,clientAuth\n"
         try text.write(toFile: path(name + ".ext"), atomically: true, encoding: .utf8)
+
         try await openssl(
             "req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout \(path(name + ".key")) "
                 + "-out \(path(name + ".csr")) -subj /CN=localhost")

@@ -20,6 +20,7 @@ enum TransportCases {
             let stream = channel.stream(Method(.watch), deadline: deadline)
             // The watch is usually created before the deadline.
             try? await WatchReader(stream).send(context.watchRequest("a"))
+
             var item = await stream.next(within: .seconds(5).patient)
             if case .message(let bytes)? = item {
                 let response = try Etcdserverpb_WatchResponse(serializedBytes: bytes)
@@ -27,6 +28,7 @@ enum TransportCases {
                 item = await stream.next(within: .seconds(5).patient)
             }
             guard case .end(let status)? = item else { throw CaseFailure("the stream goes on after its deadline") }
+
             // Either the client's or the server's deadline passes first. etcd's own response has Go's text and no code.
             let isServers = status.code == .unknown && status.message == "context deadline exceeded"
             // grpc-go's server resets the stream at the deadline, and its client reports that as DEADLINE_EXCEEDED.
@@ -44,6 +46,7 @@ enum TransportCases {
                 let stream = try await context.watch("a", on: channel)
                 stream.stream.cancel()
             }
+
             try await context.put("a", "1")
             try context.expectEqual(try await kept.events(1).count, 1, "events of the stream that was kept")
         },
@@ -58,6 +61,7 @@ enum TransportCases {
                 call.cancel()
                 _ = try? await call.value
             }
+
             _ = try await channel.unary(Method(.range), request, deadline: .now() + .seconds(5).patient)
         },
         Case(
@@ -70,6 +74,7 @@ enum TransportCases {
                     _ = try await channel.unary(Method(.range), bytes)
                 }
             }
+
             _ = try await channel.unary(Method(.range), try context.listRequest("none").serializedBytes())
         },
         Case(
@@ -93,6 +98,7 @@ enum TransportCases {
                 // A valid preface, then garbage.
                 try await send(context, Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + bytes)
             }
+
             try await context.put("a", "1")
             try context.expectEqual(try await watch.events(1).count, 1, "events of another connection")
         },
@@ -130,6 +136,7 @@ enum TransportCases {
             let stream = try await context.open(Method(.range))
             try await stream.send(try context.listRequest("none").serializedBytes())
             stream.finish()
+
             guard case .message? = await stream.next(within: .seconds(5).patient) else {
                 throw CaseFailure("no response")
             }
@@ -156,6 +163,7 @@ enum TransportCases {
         guard case .tcp(let host, port: let port) = context.target.endpoints[0].address else {
             throw CaseSkip("no TCP endpoint")
         }
+
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: host, port: port).get()
         if !bytes.isEmpty { try? await channel.writeAndFlush(ByteBuffer(bytes: bytes)) }
@@ -168,11 +176,13 @@ enum TransportCases {
         else {
             throw CaseSkip("probed over plain TCP only")
         }
+
         var configuration = ClientConfiguration()
         configuration.compressesRequests = true
         let compressing = try await RPCChannel.connect(
             to: .tcp(host: host, port: port), on: MultiThreadedEventLoopGroup.singleton, configuration: configuration)
         let channel = Connection(compressing, context.target.requestGuard)
+
         var request = Etcdserverpb_PutRequest()
         request.key = context.key("a")
         request.value = Data(repeating: 7, count: 10_000)
@@ -187,6 +197,7 @@ enum TransportCases {
             return
         }
         await channel.close()
+
         let row = try await context.get("a").kvs.first
         try context.expect(row?.value == request.value, "the value came otherwise than it was sent")
     }

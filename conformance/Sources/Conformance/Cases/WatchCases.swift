@@ -82,9 +82,11 @@ enum WatchCases {
             context.watch("load/", endpoint: 0), context.watch("load/", endpoint: 1),
             context.watch("load/", endpoint: 2),
         ]
+
         let load = WriteLoad(context)
         await load.run(writers: 4, count: 250)
         let last = try await context.put("load/last", "x")
+
         for watch in watches {
             var log = WatchLog()
             while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
@@ -96,11 +98,13 @@ enum WatchCases {
         let first = try await context.put("load/first", "x")
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 250) }
+
         var watches: [WatchReader] = []
         for number in 0..<8 {
             try await Task.sleep(for: .milliseconds(30))
             watches.append(try await context.watch("load/", from: first, endpoint: number))
         }
+
         await writing.value
         let last = try await context.put("load/last", "x")
         for watch in watches {
@@ -114,6 +118,7 @@ enum WatchCases {
         let first = try await context.put("load/first", "x")
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 250) }
+
         var log = WatchLog()
         var isLast = false
         var last = Int64.max
@@ -123,6 +128,7 @@ enum WatchCases {
             // Each round uses a new connection, to the next member.
             let channel = try await context.connect(round)
             let watch = try await context.watch("load/", from: max(first, log.lastRevision + 1), on: channel)
+
             let end = ContinuousClock.now + .milliseconds(120)
             while ContinuousClock.now < end || isLast, log.lastRevision < last {
                 let limit: Duration = isLast ? .seconds(5).patient : .milliseconds(50)
@@ -133,12 +139,14 @@ enum WatchCases {
                 try log.take(response)
             }
             await channel.close()
+
             if !isLast, round >= 8 {
                 await writing.value
                 last = try await context.put("load/last", "x")
                 isLast = true
             }
         }
+
         try log.checkComplete(load.acknowledged)
     }
 
@@ -146,31 +154,37 @@ enum WatchCases {
         let watch = try await context.watch("load/")
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 200) }
+
         let asking = Task {
             for _ in 0..<60 {
                 try await watch.requestProgress()
                 try await Task.sleep(for: .milliseconds(10))
             }
         }
+
         let promises = try await follow(context, watch, load, until: writing)
         try await asking.value
         if promises == 0 { try await watch.progress() }
     }
 
-    /// Reads until the writers have ended and all their events have arrived. Checks each progress response and returns
-    /// their number.
+    /// Reads until the writers have finished and all their events have arrived. Checks each progress response, and
+    /// returns the number of progress responses.
     static func follow(
         _ context: CaseContext, _ watch: WatchReader, _ load: WriteLoad, until writing: Task<Void, Never>,
         from start: Int64 = 0
     ) async throws -> Int {
         var log = WatchLog(isStrict: !context.isAPIServer)
+        // A progress response promises that all events up to `revision` have been sent. `seen` is the revision of the
+        // last event before that response.
         var promises: [(revision: Int64, seen: Int64)] = []
         var last = Int64.max
         let deadline = ContinuousClock.now + Duration.seconds(50).patient
+
         while log.lastRevision < last {
             try context.expect(ContinuousClock.now < deadline, "the watch does not come to its end")
             if last == .max, load.isDone { last = try await context.put("load/last", "x") }
             guard let response = try await watch.next(within: .milliseconds(100)) else { continue }
+
             if response.watchID == -1 || response.events.isEmpty {
                 if !context.isAPIServer {
                     let isBare = response.events.isEmpty && !response.canceled && !response.created
@@ -182,8 +196,10 @@ enum WatchCases {
                 try log.take(response)
             }
         }
+
         await writing.value
         try log.checkComplete(load.acknowledged, from: start)
+
         // Events after a progress response must be newer than its revision.
         let revisions = log.counts.keys.sorted()
         for promise in promises {
@@ -199,11 +215,13 @@ enum WatchCases {
         let writing = WriteLoad(context)
         await writing.run(writers: 8, count: 250)
         let current = try await context.revision()
+
         for round in 0..<6 {
             let stream = try await context.open(Method(.watch), endpoint: round)
             let watch = WatchReader(stream)
             try await watch.send(context.watchRequest("load/", from: first))
             for _ in 0..<20 { try await watch.requestProgress() }
+
             var seen: Int64 = 0
             var asked = 0
             while seen < current {
@@ -215,6 +233,7 @@ enum WatchCases {
                     try await watch.requestProgress()
                     continue
                 }
+
                 if response.created { continue }
                 if let last = response.events.last {
                     seen = last.kv.modRevision
@@ -239,6 +258,7 @@ enum WatchCases {
             }
             try await group.waitForAll()
         }
+
         let watch = try await context.watch("load/", from: first)
         var log = WatchLog()
         while log.eventCount < 5121 { try log.take(try await watch.nextResponse()) }
@@ -249,6 +269,7 @@ enum WatchCases {
     private static func large(_ context: CaseContext, isFragmented: Bool) async throws {
         let first = try await context.put("k", Data(count: 500_000))
         for _ in 0..<9 { try await context.put("k", Data(count: 500_000)) }
+
         let watch = try await context.watch("k", from: first) { $0.fragment = isFragmented }
         var log = WatchLog()
         var wasFragment = false
@@ -262,6 +283,7 @@ enum WatchCases {
             try log.take(response)
             wasFragment = response.fragment
         }
+
         try context.expectEqual(log.eventCount, 10, "events")
         try context.expect(!wasFragment, "the last part is marked as a fragment")
     }
@@ -272,6 +294,7 @@ enum WatchCases {
         let slow = WatchReader(channel.stream(Method(.watch), isPaused: true))
         try await slow.send(context.watchRequest("k", from: try await context.revision() + 1))
         let fast = try await context.watch("k", on: channel)
+
         let value = Data(count: 50_000)
         for number in 0..<200 {
             try await context.put("k", value)
@@ -295,6 +318,7 @@ enum WatchCases {
             let name = number % 2 == 0 ? "a" : ""
             watches.append(try await context.watch(name, endpoint: number))
         }
+
         let revision = try await context.put("a", "1")
         for watch in watches {
             let events = try await watch.events(1)
@@ -306,12 +330,14 @@ enum WatchCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 3) }
         defer { load.stop() }
+
         let stream = WatchReader(try await context.open(Method(.watch)))
         for id in Int64(1)...20 {
             try await stream.send(context.watchRequest("load/") { $0.watchID = id })
             try await Task.sleep(for: .milliseconds(5))
             try await stream.cancel(id: id)
         }
+
         var cancelled: Set<Int64> = []
         while cancelled.count < 20 {
             let response = try await stream.nextResponse()
@@ -319,6 +345,7 @@ enum WatchCases {
                 !cancelled.contains(response.watchID), "a response of watch \(response.watchID) after its end")
             if response.canceled { cancelled.insert(response.watchID) }
         }
+
         load.stop()
         await writing.value
     }
@@ -328,10 +355,12 @@ enum WatchCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 3) }
         defer { load.stop() }
+
         let stream = WatchReader(try await context.open(Method(.watch)))
         for id in Int64(1)...40 {
             try await stream.send(context.watchRequest("load/", from: id % 2 == 0 ? first : 0) { $0.watchID = id })
         }
+
         var created: Int64 = 0
         while created < 40 {
             let response = try await stream.nextResponse()
@@ -342,6 +371,7 @@ enum WatchCases {
                 try context.expect(response.watchID <= created, "an event of watch \(response.watchID) before created")
             }
         }
+
         load.stop()
         await writing.value
     }
@@ -350,6 +380,7 @@ enum WatchCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 150) }
         defer { load.stop() }
+
         var views: [(rows: [Mvccpb_KeyValue], watch: WatchReader)] = []
         for number in 0..<6 {
             let list = try await context.list("load/", endpoint: number)
@@ -357,9 +388,11 @@ enum WatchCases {
             views.append((list.kvs, watch))
             try await Task.sleep(for: .milliseconds(20))
         }
+
         await writing.value
         let last = try await context.put("load/last", "x")
         let final = try await context.list("load/", revision: last).kvs
+
         for view in views {
             var rows = Dictionary(uniqueKeysWithValues: view.rows.map { ($0.key, $0) })
             var seen: Int64 = 0
@@ -369,6 +402,7 @@ enum WatchCases {
                     seen = event.kv.modRevision
                 }
             }
+
             let made = rows.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             try context.expect(made == final, "list and watch together are not the list of the end")
         }
@@ -378,9 +412,11 @@ enum WatchCases {
         let first = try await context.put("load/0", "x")
         let load = WriteLoad(context)
         await load.run(writers: 8, count: 150)
+
         let current = try await context.revision()
         let watch = try await context.watch("load/", from: first)
         try await context.compact(current)
+
         var log = WatchLog()
         while log.lastRevision < current {
             let response = try await watch.nextResponse()
