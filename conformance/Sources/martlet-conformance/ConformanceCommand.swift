@@ -50,8 +50,11 @@ struct CasesOption: ParsableArguments {
         // The first argument lacks the directory if the binary was found through PATH.
         let program = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         var directory = URL(fileURLWithPath: program ?? ProcessArguments.programPath).resolvingSymlinksInPath()
-        let home = directory.deletingLastPathComponent().path
-        var candidates = [home + "/cases", home + "/../share/martlet-conformance/cases", "conformance/cases", "cases"]
+        let binaryDirectory = directory.deletingLastPathComponent().path
+        var candidates = [
+            binaryDirectory + "/cases", binaryDirectory + "/../share/martlet-conformance/cases", "conformance/cases",
+            "cases",
+        ]
         for _ in 0..<6 {
             directory.deleteLastPathComponent()
             candidates.append(directory.path + "/conformance/cases")

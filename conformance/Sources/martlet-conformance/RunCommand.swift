@@ -87,12 +87,12 @@ struct RunCommand: AsyncParsableCommand {
         }
         defer { signals.end() }
 
-        let ending = await running.result
+        let outcome = await running.result
         if let signal = signals.received {
             writer.writeInterrupted()
             throw Interruption(signal: signal)
         }
-        let result = try ending.get()
+        let result = try outcome.get()
         try writer.write(result)
         return result
     }

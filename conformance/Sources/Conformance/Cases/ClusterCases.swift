@@ -12,7 +12,7 @@ enum ClusterCases {
             doc: "All members name the same leader, which is one of them, in the same term "
                 + "[rpc.proto, StatusResponse.leader]", needs: [.cluster]
         ) { context in
-            let (leaders, members) = try await settledLead(context)
+            let (leaders, members) = try await stableLeadership(context)
             try context.expectEqual(leaders.count, 1, "leaders")
             try context.expectEqual(members.count, context.target.endpoints.count, "members behind the endpoints")
             try context.expect(leaders.isSubset(of: members), "the leader is none of the members")
@@ -70,17 +70,19 @@ enum ClusterCases {
     ]
 
     /// The leaders that the endpoints report, and the members' IDs. Retries for a while during a leader change.
-    private static func settledLead(_ context: CaseContext) async throws -> (leaders: Set<UInt64>, members: Set<UInt64>)
-    {
+    private static func stableLeadership(_ context: CaseContext) async throws -> (
+        leaders: Set<UInt64>, members: Set<UInt64>
+    ) {
         let deadline = ContinuousClock.now + Duration.seconds(5).patient
         while true {
-            let (leaders, members) = try await lead(context)
+            let (leaders, members) = try await leadership(context)
             if leaders.count == 1, !leaders.contains(0) { return (leaders, members) }
             if ContinuousClock.now >= deadline { return (leaders, members) }
         }
     }
 
-    private static func lead(_ context: CaseContext) async throws -> (leaders: Set<UInt64>, members: Set<UInt64>) {
+    private static func leadership(_ context: CaseContext) async throws -> (leaders: Set<UInt64>, members: Set<UInt64>)
+    {
         var leaders: Set<UInt64> = []
         var members: Set<UInt64> = []
         for endpoint in context.target.endpoints.indices {

@@ -171,17 +171,18 @@ enum ConcurrencyCases {
 
     private static let counter: @Sendable (CaseContext) async throws -> Void = { context in
         let first = try await context.put("n", "0")
-        let (clients, each) = (8, 25)
+        let clients = 8
+        let incrementsPerClient = 25
         try await withThrowingTaskGroup(of: Void.self) { group in
             for client in 0..<clients {
-                group.addTask { for _ in 0..<each { try await increment(context, client) } }
+                group.addTask { for _ in 0..<incrementsPerClient { try await increment(context, client) } }
             }
             try await group.waitForAll()
         }
 
         let end = try await context.get("n")
-        try context.expectEqual(end.kvs.first?.value, Data(String(clients * each).utf8), "the counter")
-        try context.expectEqual(end.header.revision, first + Int64(clients * each), "revisions used")
+        try context.expectEqual(end.kvs.first?.value, Data(String(clients * incrementsPerClient).utf8), "the counter")
+        try context.expectEqual(end.header.revision, first + Int64(clients * incrementsPerClient), "revisions used")
     }
 
     private static func increment(_ context: CaseContext, _ endpoint: Int) async throws {

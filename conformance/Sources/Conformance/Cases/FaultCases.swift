@@ -140,7 +140,7 @@ enum FaultCases {
         for round in 0..<3 {
             let revision = try await context.put("a", "\(round)")
             server.signal(SIGSTOP)
-            let reading = Task { try await context.get("a", timeout: .seconds(12)) }
+            let earlyRead = Task { try await context.get("a", timeout: .seconds(12)) }
             try await Task.sleep(for: .milliseconds(1500))
 
             // The other members of a cluster continue meanwhile, if necessary with a new leader.
@@ -151,17 +151,17 @@ enum FaultCases {
                 }
             }
 
-            let late = Task { try await context.get("a", timeout: .seconds(12)) }
+            let lateRead = Task { try await context.get("a", timeout: .seconds(12)) }
             try await Task.sleep(for: .milliseconds(50))
             server.signal(SIGCONT)
 
-            if let response = try? await late.value {
+            if let response = try? await lateRead.value {
                 let read = response.kvs.first?.modRevision ?? 0
                 try context.expect(read >= newest, "revision \(read) read after \(newest) was acknowledged")
             }
 
             // A read that fails is not a stale read.
-            if let response = try? await reading.value {
+            if let response = try? await earlyRead.value {
                 let read = response.kvs.first?.modRevision ?? 0
                 try context.expect(read >= revision, "revision \(read) read over a pause, after \(revision)")
             }

@@ -81,9 +81,9 @@ enum KubernetesCases {
             }
         }
 
-        let promises = try await WatchCases.follow(context, watch, load, until: writing)
+        let progressCount = try await WatchCases.follow(context, watch, load, until: writing)
         asking.cancel()
-        if promises == 0 { try await watch.progress() }
+        if progressCount == 0 { try await watch.progress() }
     }
 
     private static let noDuplicates: @Sendable (CaseContext) async throws -> Void = { context in
@@ -177,20 +177,20 @@ enum KubernetesCases {
             // and waits until the cache has reached that revision.
             let wanted = try await context.revision()
             var known: Int64 = 0
-            var asked = ContinuousClock.now
+            var nextRequestTime = ContinuousClock.now
             while known < wanted {
-                if ContinuousClock.now >= asked {
+                if ContinuousClock.now >= nextRequestTime {
                     try await watch.requestProgress()
-                    asked = ContinuousClock.now + .milliseconds(100)
+                    nextRequestTime = ContinuousClock.now + .milliseconds(100)
                 }
                 guard let response = try await watch.next(within: .milliseconds(50)) else { continue }
                 for event in response.events { rows[event.kv.key] = event.type == .put ? event.kv : nil }
                 known = response.events.last?.kv.modRevision ?? response.header.revision
             }
 
-            let made = rows.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            let cached = rows.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             let read = try await context.list("load/", revision: known).kvs
-            let isEqual = made.elementsEqual(read) {
+            let isEqual = cached.elementsEqual(read) {
                 ($0.key, $0.value, $0.modRevision) == ($1.key, $1.value, $1.modRevision)
             }
             try context.expect(isEqual, "the cache at revision \(known) is not the list of that revision")

@@ -37,7 +37,7 @@ enum TLSCases {
             "tls", "server-certificate", doc: "The server shows the certificate of --cert-file [op-guide/security]",
             needs: [.process, .single, .openssl]
         ) { context in
-            try await with(context) { files, server in
+            try await withTLSServer(context) { files, server in
                 let shown = try await Shell.run(
                     "openssl s_client -connect 127.0.0.1:\(server.clientPort) -CAfile \(files.path("ca.crt")) "
                         + "\(files.client) </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256")
@@ -51,7 +51,7 @@ enum TLSCases {
             "tls", "alpn", doc: "HTTP/2 is negotiated by ALPN [gRPC over HTTP/2; RFC 7301]",
             needs: [.process, .single, .openssl]
         ) { context in
-            try await with(context) { files, server in
+            try await withTLSServer(context) { files, server in
                 let shown = try await Shell.run(
                     "openssl s_client -connect 127.0.0.1:\(server.clientPort) -alpn h2 \(files.client) </dev/null 2>&1")
                 try context.expect(shown.output.contains("ALPN protocol: h2"), "no h2: \(shown.output.suffix(300))")
@@ -61,7 +61,7 @@ enum TLSCases {
             "tls", "client", doc: "Calls, streams and HTTP work over TLS with client certificates [op-guide/security]",
             needs: [.process, .single, .openssl]
         ) { context in
-            try await with(context) { _, server in
+            try await withTLSServer(context) { _, server in
                 let inner = CaseContext(target: server.target, prefix: context.prefix, level: context.level)
                 let watch = try await inner.watch("a")
                 let revision = try await inner.put("a", "1")
@@ -86,7 +86,7 @@ enum TLSCases {
             doc: "Without a trusted CA the server accepts any client over TLS [op-guide/security, example 1]",
             needs: [.process, .single, .openssl]
         ) { context in
-            try await with(context, authenticatesClients: false) { files, server in
+            try await withTLSServer(context, authenticatesClients: false) { files, server in
                 let response = try await Shell.run(files.probe("-tls1_2", port: server.clientPort))
                 try context.expect(response.output.contains("etcdserver"), "not served: \(response.output.suffix(300))")
             }
@@ -107,7 +107,7 @@ enum TLSCases {
     ) -> Case {
         Case("tls", name, doc: doc + " [op-guide/security]", level: level, needs: [.process, .single, .openssl]) {
             context in
-            try await with(context) { files, server in
+            try await withTLSServer(context) { files, server in
                 let expectation = lines(files)
                 let (wanted, all) =
                     switch expectation {
@@ -133,7 +133,7 @@ enum TLSCases {
     }
 
     /// Starts a server with new certificates, runs `body`, and discards the server.
-    private static func with(
+    private static func withTLSServer(
         _ context: CaseContext, authenticatesClients: Bool = true,
         _ body: (TLSFiles, PrivateServer) async throws -> Void
     ) async throws {
@@ -160,7 +160,7 @@ enum TLSCases {
     }
 
     private static let rotation: @Sendable (CaseContext) async throws -> Void = { context in
-        try await with(context) { files, server in
+        try await withTLSServer(context) { files, server in
             let line =
                 "openssl s_client -connect 127.0.0.1:\(server.clientPort) \(files.client) </dev/null 2>/dev/null "
                 + "| openssl x509 -noout -serial"

@@ -30,11 +30,12 @@ enum TransportCases {
             guard case .end(let status)? = item else { throw CaseFailure("the stream goes on after its deadline") }
 
             // Either the client's or the server's deadline passes first. etcd's own response has Go's text and no code.
-            let isServers = status.code == .unknown && status.message == "context deadline exceeded"
+            let isServerTimeout = status.code == .unknown && status.message == "context deadline exceeded"
             // grpc-go's server resets the stream at the deadline, and its client reports that as DEADLINE_EXCEEDED.
             let isResetAtDeadline = status.code == .cancelled && NIODeadline.now() >= deadline
             try context.expect(
-                status.code == .deadlineExceeded || isServers || isResetAtDeadline, "the stream ended with \(status)")
+                status.code == .deadlineExceeded || isServerTimeout || isResetAtDeadline,
+                "the stream ended with \(status)")
         },
         Case(
             "transport", "cancellation",

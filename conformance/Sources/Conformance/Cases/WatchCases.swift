@@ -120,7 +120,7 @@ enum WatchCases {
         let writing = Task { await load.run(writers: 4, count: 250) }
 
         var log = WatchLog()
-        var isLast = false
+        var isFinalRound = false
         var last = Int64.max
         var round = 0
         while log.lastRevision < last {
@@ -130,20 +130,20 @@ enum WatchCases {
             let watch = try await context.watch("load/", from: max(first, log.lastRevision + 1), on: channel)
 
             let end = ContinuousClock.now + .milliseconds(120)
-            while ContinuousClock.now < end || isLast, log.lastRevision < last {
-                let limit: Duration = isLast ? .seconds(5).patient : .milliseconds(50)
+            while ContinuousClock.now < end || isFinalRound, log.lastRevision < last {
+                let limit: Duration = isFinalRound ? .seconds(5).patient : .milliseconds(50)
                 guard let response = try await watch.next(within: limit) else {
-                    try context.expect(!isLast, "the last event does not come after a reconnect")
+                    try context.expect(!isFinalRound, "the last event does not come after a reconnect")
                     continue
                 }
                 try log.take(response)
             }
             await channel.close()
 
-            if !isLast, round >= 8 {
+            if !isFinalRound, round >= 8 {
                 await writing.value
                 last = try await context.put("load/last", "x")
-                isLast = true
+                isFinalRound = true
             }
         }
 
@@ -162,9 +162,9 @@ enum WatchCases {
             }
         }
 
-        let promises = try await follow(context, watch, load, until: writing)
+        let progressCount = try await follow(context, watch, load, until: writing)
         try await asking.value
-        if promises == 0 { try await watch.progress() }
+        if progressCount == 0 { try await watch.progress() }
     }
 
     /// Reads until the writers have finished and all their events have arrived. Checks each progress response, and
@@ -185,7 +185,8 @@ enum WatchCases {
             if last == .max, load.isDone { last = try await context.put("load/last", "x") }
             guard let response = try await watch.next(within: .milliseconds(100)) else { continue }
 
-            if response.watchID == -1 || response.events.isEmpty {
+            let isProgress = response.watchID == -1 || response.events.isEmpty
+            if isProgress {
                 if !context.isAPIServer {
                     let isBare = response.events.isEmpty && !response.canceled && !response.created
                     try context.expect(isBare && response.compactRevision == 0, "progress has more than a revision")
@@ -403,8 +404,8 @@ enum WatchCases {
                 }
             }
 
-            let made = rows.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-            try context.expect(made == final, "list and watch together are not the list of the end")
+            let reconstructed = rows.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            try context.expect(reconstructed == final, "list and watch together are not the list of the end")
         }
     }
 

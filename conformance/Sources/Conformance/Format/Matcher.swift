@@ -27,8 +27,8 @@ struct Matcher {
             for expectedField in fields {
                 let inner = path + "." + expectedField.name
                 let value = actual[expectedField.name]
-                let wrong = try mismatch(expectedField.value, value, field: expectedField.name, path: inner)
-                if let wrong { return wrong }
+                let difference = try mismatch(expectedField.value, value, field: expectedField.name, path: inner)
+                if let difference { return difference }
             }
             return nil
         case .list(let items): return try list(items, actual, field, path)
@@ -43,7 +43,9 @@ struct Matcher {
         }
 
         for (index, item) in items.enumerated() {
-            if let wrong = try mismatch(item, responses[index], field: field, path: "\(path).\(index)") { return wrong }
+            if let difference = try mismatch(item, responses[index], field: field, path: "\(path).\(index)") {
+                return difference
+            }
         }
         return nil
     }
@@ -100,8 +102,8 @@ struct Matcher {
         }
 
         for condition in fields {
-            if let wrong = try self.condition(condition, actual, field) {
-                return "\(path): \(wrong), got \(describe(actual))"
+            if let difference = try self.condition(condition, actual, field) {
+                return "\(path): \(difference), got \(describe(actual))"
             }
         }
         return nil
@@ -126,7 +128,8 @@ struct Matcher {
             return try scalar(argument, actual, field, "") == nil ? "expected something else than \(argument)" : nil
         case "$present":
             let wanted = argument.bool ?? true
-            return (actual != nil) == wanted ? nil : wanted ? "expected a value" : "expected no value"
+            if (actual != nil) == wanted { return nil }
+            return wanted ? "expected a value" : "expected no value"
         case "$in":
             for item in argument.list ?? [] where try mismatch(item, actual, field: field) == nil { return nil }
             return "expected one of \(argument)"
@@ -170,8 +173,8 @@ struct Matcher {
             return try mismatch(argument, .integer(Int128(bytes.count))).map { _ in "expected \(argument) bytes" }
         case "$each":
             for item in items {
-                if let wrong = try mismatch(argument, item, field: field, path: "item") {
-                    return "every item: \(wrong)"
+                if let difference = try mismatch(argument, item, field: field, path: "item") {
+                    return "every item: \(difference)"
                 }
             }
             return nil

@@ -35,7 +35,7 @@ package struct Scope: Sendable {
         case .list(let items):
             return .list(try items.map { try resolve($0, field: field, method: method) })
         case .map(let fields):
-            if let made = try construct(fields, kind) { return made }
+            if let constructed = try construct(fields, kind) { return constructed }
             if let count = value["$times"], let item = value["$of"] {
                 return try items(item, count: try integer(count), method: method)
             }
@@ -160,22 +160,22 @@ package struct Scope: Sendable {
     }
 
     private func interpolate(_ text: String) throws -> String {
-        var made = ""
+        var result = ""
         var rest = text[...]
         while let start = rest.firstRange(of: "${") {
-            made += rest[..<start.lowerBound]
+            result += rest[..<start.lowerBound]
             guard let end = rest[start.upperBound...].firstIndex(of: "}") else {
                 throw SuiteError("\(text): ${ without }")
             }
 
             let value = try variable(rest[start.upperBound..<end])
             if case .bytes(let bytes) = value {
-                made += String(decoding: bytes, as: UTF8.self)
+                result += String(decoding: bytes, as: UTF8.self)
             } else {
-                made += value.text ?? ""
+                result += value.text ?? ""
             }
             rest = rest[rest.index(after: end)...]
         }
-        return made + rest
+        return result + rest
     }
 }

@@ -51,21 +51,21 @@ package struct RegisterChecker {
     private mutating func search(_ start: Configuration) -> Bool {
         var stack = [start]
         seen.insert(start)
-        while let here = stack.popLast() {
+        while let current = stack.popLast() {
             var earliestEnd = UInt64.max
             var isComplete = true
-            for (index, operation) in operations.enumerated() where !Self.isDone(index, here) {
+            for (index, operation) in operations.enumerated() where !Self.isDone(index, current) {
                 guard let end = operation.end else { continue }
                 isComplete = false
                 earliestEnd = min(earliestEnd, end)
             }
             if isComplete { return true }
 
-            for (index, operation) in operations.enumerated() where !Self.isDone(index, here) {
+            for (index, operation) in operations.enumerated() where !Self.isDone(index, current) {
                 // An operation that started after another one had ended comes later in the order.
                 if operation.start > earliestEnd { break }
-                for value in Self.effects(operation, here.value) {
-                    var next = here
+                for value in Self.effects(operation, current.value) {
+                    var next = current
                     next.done[index / 64] |= 1 << UInt64(index % 64)
                     next.value = value
                     if seen.insert(next).inserted { stack.append(next) }

@@ -17,11 +17,13 @@ extension RunReport {
     private var table: String {
         var text = "area          pass  fail  devi  skip   seconds\n"
         for area in Suite.areas {
-            let some = results.filter { $0.area == area }
-            if some.isEmpty { continue }
+            let areaResults = results.filter { $0.area == area }
+            if areaResults.isEmpty { continue }
 
-            func count(_ word: String) -> String { pad(String(some.count { $0.outcome.word == word }), 6, left: true) }
-            let seconds = Format.fixed(some.reduce(0) { $0 + $1.seconds }, 2)
+            func count(_ word: String) -> String {
+                pad(String(areaResults.count { $0.outcome.word == word }), 6, left: true)
+            }
+            let seconds = Format.fixed(areaResults.reduce(0) { $0 + $1.seconds }, 2)
             text += pad(area, 12) + count("pass") + count("FAIL") + count("deviates") + count("skip")
             text += pad(seconds, 10, left: true) + "\n"
         }
@@ -111,18 +113,18 @@ extension RunReport {
 
     private var junit: String {
         func escaped(_ text: String) -> String {
-            var made = ""
+            var result = ""
             for scalar in text.unicodeScalars {
                 switch scalar {
-                case "&": made += "&amp;"
-                case "<": made += "&lt;"
-                case ">": made += "&gt;"
-                case "\"": made += "&quot;"
-                case let other where other.value < 0x20 && other != "\n": made += "?"
-                case let other: made.unicodeScalars.append(other)
+                case "&": result += "&amp;"
+                case "<": result += "&lt;"
+                case ">": result += "&gt;"
+                case "\"": result += "&quot;"
+                case let other where other.value < 0x20 && other != "\n": result += "?"
+                case let other: result.unicodeScalars.append(other)
                 }
             }
-            return made
+            return result
         }
 
         let failures = results.count { if case .failed = $0.outcome { true } else { false } }

@@ -104,8 +104,8 @@ package final class CaseContext: Sendable {
     func disconnect() async {
         target.requestGuard.close()
 
-        let left = leftovers.withLock { $0 }
-        for stream in left.streams { stream.cancel() }
-        for channel in left.channels { await channel.close() }
+        let remaining = leftovers.withLock { $0 }
+        for stream in remaining.streams { stream.cancel() }
+        for channel in remaining.channels { await channel.close() }
     }
 }

@@ -127,23 +127,23 @@ extension StepRunner {
         var request = HTTPClient.Request(method: String(words[0]), String(words[1]))
         request.headers = metadata(step)
         if let body = step.value["body"] {
-            let isNamed = ["/lock/", "/election/"].contains { words[1].contains($0) }
-            let value = try scope.resolve(body, method: isNamed ? "Lock/" : "")
+            let isLockOrElection = ["/lock/", "/election/"].contains { words[1].contains($0) }
+            let value = try scope.resolve(body, method: isLockOrElection ? "Lock/" : "")
             if case .bytes(let raw) = value { request.body = raw } else { request.body = Array(value.json.utf8) }
         }
         let response = try await context.target.http([request], endpoint: context.endpoint)[0]
 
         let matcher = Matcher(scope: scope, method: "HTTP")
-        var wrong: String?
+        var mismatch: String?
         if let expected = step.value["status"] {
-            wrong = try matcher.mismatch(expected, .integer(Int128(response.status)), path: "status")
+            mismatch = try matcher.mismatch(expected, .integer(Int128(response.status)), path: "status")
         }
-        if wrong == nil, let expected = step.value["headers"] {
+        if mismatch == nil, let expected = step.value["headers"] {
             let headers = Value.map(response.headers.map { .init(name: $0.name, value: .text($0.value)) })
-            wrong = try matcher.mismatch(expected, headers, path: "headers")
+            mismatch = try matcher.mismatch(expected, headers, path: "headers")
         }
-        if wrong == nil, let expected = step.value["text"] {
-            wrong = try matcher.mismatch(expected, .text(response.text), path: "text")
+        if mismatch == nil, let expected = step.value["text"] {
+            mismatch = try matcher.mismatch(expected, .text(response.text), path: "text")
         }
 
         if step.value["json"] != nil || step.value["save"] != nil {
@@ -152,14 +152,14 @@ extension StepRunner {
             }
             // The JSON gateway encodes bytes as base64.
             if words[1].hasPrefix("/v3") { json = Method.withBytes(json, field: nil, method: "HTTP") }
-            if wrong == nil, let expected = step.value["json"] {
-                wrong = try matcher.mismatch(expected, json, path: "json")
+            if mismatch == nil, let expected = step.value["json"] {
+                mismatch = try matcher.mismatch(expected, json, path: "json")
             }
             try await save(step, json)
         }
 
-        if let wrong {
-            throw CaseFailure("\(wrong); \(response.status) \(response.text.prefix(200))")
+        if let mismatch {
+            throw CaseFailure("\(mismatch); \(response.status) \(response.text.prefix(200))")
         }
     }
 }

@@ -16,7 +16,7 @@ struct WatchLog {
     private(set) var changes: [Int64: [RevisionHistory.Change]] = [:]
     private(set) var lastRevision: Int64 = 0
     private(set) var eventCount = 0
-    private var keysOfLast: Set<Data> = []
+    private var keysOfLastRevision: Set<Data> = []
     private var states: [Data: State] = [:]
     /// True if the last response was a fragment, so that the next response may continue its revision.
     private var isFragmentOpen = false
@@ -46,8 +46,8 @@ struct WatchLog {
     private mutating func take(_ event: Mvccpb_Event) throws {
         let revision = event.kv.modRevision
         if revision < lastRevision { throw CaseFailure("revision \(revision) came after \(lastRevision)") }
-        if revision > lastRevision { keysOfLast = [] }
-        guard keysOfLast.insert(event.kv.key).inserted else {
+        if revision > lastRevision { keysOfLastRevision = [] }
+        guard keysOfLastRevision.insert(event.kv.key).inserted else {
             throw CaseFailure("revision \(revision) has an event of one key twice")
         }
 

@@ -9,9 +9,9 @@ import Synchronization
 final class WriteLoad: Sendable {
     private let context: CaseContext
     private let name: String
-    private let state = Mutex<[Int64: Int]>([:])
-    private let isStopped = Mutex(false)
-    private let isEnded = Mutex(false)
+    private let changeCounts = Mutex<[Int64: Int]>([:])
+    private let isStopRequested = Mutex(false)
+    private let haveWritersFinished = Mutex(false)
     private let newest = Mutex<Int64>(0)
 
     init(_ context: CaseContext, name: String = "load/") {
@@ -20,14 +20,14 @@ final class WriteLoad: Sendable {
     }
 
     /// Number of changed keys by revision, for all acknowledged writes.
-    var acknowledged: [Int64: Int] { state.withLock { $0 } }
+    var acknowledged: [Int64: Int] { changeCounts.withLock { $0 } }
     /// The newest acknowledged revision.
     var newestRevision: Int64 { newest.withLock { $0 } }
 
     /// True if all clients of `run` have finished.
-    var isDone: Bool { isEnded.withLock { $0 } }
+    var isDone: Bool { haveWritersFinished.withLock { $0 } }
 
-    func stop() { isStopped.withLock { $0 = true } }
+    func stop() { isStopRequested.withLock { $0 = true } }
 
     /// Runs `writers` clients until each has made `count` writes, or until `stop`. Ignores failed writes.
     func run(writers: Int = 4, count: Int = .max, valueBytes: Int = 16) async {
@@ -40,13 +40,15 @@ final class WriteLoad: Sendable {
                 }
             }
         }
-        isEnded.withLock { $0 = true }
+        haveWritersFinished.withLock { $0 = true }
     }
 
     private func write(_ writer: Int, count: Int, valueBytes: Int) async {
         var random = PRNG(seed: UInt64(writer) + 1)
         var number = 0
-        while number < count, !isStopped.withLock({ $0 }), !Task.isCancelled, !context.target.requestGuard.isClosed {
+        while number < count, !isStopRequested.withLock({ $0 }), !Task.isCancelled,
+            !context.target.requestGuard.isClosed
+        {
             number += 1
             let filler = String(repeating: "x", count: valueBytes)
             let key = "\(name)\(writer)-\(random.next(in: 0..<20))"
@@ -72,7 +74,7 @@ final class WriteLoad: Sendable {
     }
 
     private func note(_ revision: Int64, _ count: Int) {
-        state.withLock { $0[revision] = count }
+        changeCounts.withLock { $0[revision] = count }
         newest.withLock { $0 = max($0, revision) }
     }
 }
