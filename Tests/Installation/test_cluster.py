@@ -30,7 +30,7 @@ class Growth(Case):
 
     @needs_kubernetes
     def test_from_one_host_to_three(self):
-        found, variables = blocks(GUIDE, "Found the cluster")
+        found, variables = blocks(GUIDE, "Create the cluster")
         make_token, join = blocks(GUIDE, "Add a member")
         issue, renew = blocks("docs/operating/cluster.md", "Certificates for clients")
         hosts = [Host(self, name) for name in NAMES]

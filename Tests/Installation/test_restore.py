@@ -31,7 +31,7 @@ class Restore(Case):
 
     def test_cluster_with_tokens(self) -> None:
         stop, restore, rejoin, check = blocks("docs/reference/backups-by-hand.md", "A cluster with tokens")
-        found, variables = blocks(GUIDE, "Found the cluster")
+        found, variables = blocks(GUIDE, "Create the cluster")
         make_token, join = blocks(GUIDE, "Add a member")
         founder, joiner = hosts = self.install(2)
         for host in hosts:
