@@ -128,7 +128,8 @@ import Testing
         #expect(first > LogIndex(2) && first <= persisted.advanced(by: 1))
         var written = 0
         #expect(Self.refusal(writer, [Self.batch(number, index: number, bytes: 3000)], &written) == nil)
-        guard case .logUnavailable = try writer.read(LogRead(from: LogIndex(1), to: LogIndex(2), bytesMax: 1)) else {
+        let read = try writer.prepare(LogRead(from: LogIndex(1), to: LogIndex(2), bytesMax: 1))
+        guard case .logUnavailable = try read.run() else {
             Issue.record("an entry that is gone was read")
             return
         }

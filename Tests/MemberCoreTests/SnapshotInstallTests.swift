@@ -89,7 +89,7 @@ import Testing
                 ][...], written: &written)
         }
         func read(_ from: UInt64, _ to: UInt64) throws -> [UInt64]? {
-            let event = try writer.read(LogRead(from: LogIndex(from), to: LogIndex(to), bytesMax: 3000))
+            let event = try writer.prepare(LogRead(from: LogIndex(from), to: LogIndex(to), bytesMax: 3000)).run()
             guard case .logEntries(let entries) = event else { return nil }
             #expect(entries.allSatisfy { ($0.kind == .configurationChangeV2) == ($0.index == LogIndex(15)) })
             return entries.map(\.index.rawValue)

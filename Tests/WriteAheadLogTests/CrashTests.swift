@@ -6,9 +6,9 @@ import Testing
 
 /// After a crash, a stopped process or a disk error, the log has all synced entries in order, and nothing else.
 @Suite struct CrashTests {
-    @Test("Random calls with crashes between them", arguments: 0..<60 as Range<UInt64>)
-    func crashes(seed: UInt64) throws {
-        var driver = LogDriver(seed: seed)
+    @Test("Random calls with crashes between them", arguments: 0..<60 as Range<UInt64>, [false, true])
+    func crashes(seed: UInt64, isCold: Bool) throws {
+        var driver = LogDriver(seed: seed, isCold: isCold)
         for _ in 0..<300 { try driver.step() }
         try driver.crashAndReopen()
     }
@@ -24,16 +24,16 @@ import Testing
         #expect(tornTails > 20)
     }
 
-    @Test("Any operation may fail before a crash or a restart", arguments: 0..<3 as Range<UInt64>)
-    func everyOperationFails(seed: UInt64) throws {
-        var clean = LogDriver(seed: seed)
+    @Test("Any operation may fail before a crash or a restart", arguments: 0..<3 as Range<UInt64>, [false, true])
+    func everyOperationFails(seed: UInt64, isCold: Bool) throws {
+        var clean = LogDriver(seed: seed, isCold: isCold)
         for _ in 0..<60 { try clean.step() }
         let operations = clean.fileSystem.operationCount
         #expect(operations > 100)
         var met = 0
         for n in 1...operations {
             for errno in [MemoryFault.inputOutputError, MemoryFault.noSpace] {
-                var driver = LogDriver(seed: seed)
+                var driver = LogDriver(seed: seed, isCold: isCold)
                 driver.fileSystem.inject(MemoryFault(after: n, errno: errno, forever: n % 3 == 0))
                 for _ in 0..<70 { try driver.step() }
                 try driver.crashAndReopen()
@@ -43,9 +43,9 @@ import Testing
         #expect(met > operations)
     }
 
-    @Test("Random calls with crashes between them on a disk that is full at random", arguments: 0..<60 as Range<UInt64>)
+    @Test("Random calls with crashes between them on a disk that is full at random", arguments: 0..<90 as Range<UInt64>)
     func crashesOnATightDisk(seed: UInt64) throws {
-        var driver = LogDriver(seed: seed, isTight: true)
+        var driver = LogDriver(seed: seed, isTight: true, isCold: seed >= 60)
         for _ in 0..<300 { try driver.step() }
         try driver.crashAndReopen()
     }

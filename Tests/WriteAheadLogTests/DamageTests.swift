@@ -6,7 +6,7 @@ import Testing
 
 /// Tests damaged files. The damage is detected or harmless, and never causes a wrong entry or a trap.
 @Suite struct DamageTests {
-    /// A log of a few segments with its entries.
+    /// A log of a few segments with its entries. It was written, and is read, with an empty page cache.
     struct Sample {
         let fileSystem: MemoryFileSystem
         let entries: [Entry]
@@ -27,6 +27,7 @@ import Testing
                 try log.append(
                     [entries[i]], hardState: i % 3 == 0 ? HardState(term: Term(index / 7 + 1), commit: .zero) : nil)
                 try log.sync()
+                fileSystem.evict()
             }
             self.entries = entries
             if close { try log.close() }
@@ -294,6 +295,8 @@ import Testing
         let fileSystem = MemoryFileSystem(seed: 1)
         let log = try makeLog(fileSystem)
         try log.append([testEntry(1), testEntry(2)])
+        // The log has its last page in memory.
+        try log.append([testEntry(3, payload: Bytes([UInt8](repeating: 1, count: 4096)))])
         try log.sync()
         let path = try segmentPaths(fileSystem)[0]
         fileSystem.flipBit(in: path, atByte: 512 + 48 + 41, bit: 3)

@@ -23,8 +23,13 @@ struct LogDriver {
     /// True if the disk is small and mostly almost full.
     private let isTight: Bool
     private var capacityBytes = 1 << 40
+    /// True if the page cache is emptied before each call and each start.
+    private let isCold: Bool
+    /// A reader that runs at the next `readBack`, and the entries that the log had when the reader was made.
+    private var lateRead: (reader: EntryReader, entries: [Entry])?
 
-    init(seed: UInt64, isTight: Bool = false) {
+    init(seed: UInt64, isTight: Bool = false, isCold: Bool = false) {
+        self.isCold = isCold
         self.isTight = isTight
         var random = PRNG(seed: seed)
         fileSystem = MemoryFileSystem(seed: random.next())
@@ -34,6 +39,10 @@ struct LogDriver {
             indexStrideBytes: [1, 500, 4096][random.next(in: 0..<3)], recyclesSegments: !random.chance(oneIn: 3))
         if seed % 2 == 1 { options.zeroedAheadBytes = 2048 }
         if seed % 3 == 2 { options.paddedBytesMax = 768 }
+        if isCold {
+            let blockBytes = [512, 1024, 4096][random.next(in: 0..<3)]
+            options.geometry = DiskGeometry(blockBytes: blockBytes, pageBytes: blockBytes << random.next(in: 0..<5))
+        }
         self.random = random
         if isTight { fileSystem.setCapacity(bytes: capacityBytes) }
     }
@@ -41,6 +50,7 @@ struct LogDriver {
     /// Makes one random call, or stops the process or the machine.
     mutating func step() throws {
         guard let log else { return try reopen() }
+        if isCold { fileSystem.evict() }
         if isTight, random.chance(oneIn: 4) {
             // Other programs also use the disk.
             let free = Int(clamping: (try? fileSystem.freeBytes("wal")) ?? 0)
@@ -52,11 +62,11 @@ struct LogDriver {
             // The store has installed a snapshot, and the log does not know it yet.
             if log.lastIndex < truncated { return try restart(log) }
             switch random.next(in: 0..<24) {
-            case 0..<10: try append(log)
+            case 0..<10: try expectNoRead { try $0.append(log) }
             case 10..<15:
-                try log.sync()
+                try expectNoRead { _ in try log.sync() }
                 model.sync()
-            case 15..<18: try log.reserveNextSegment()
+            case 15..<18: try expectNoRead { _ in try log.reserveNextSegment() }
             case 18 where isTight && random.chance(oneIn: 2):
                 if try log.releaseSpace(through: truncated) { relieved += 1 }
             case 18:
@@ -79,6 +89,8 @@ struct LogDriver {
 
     mutating func reopen() throws {
         log = nil
+        lateRead = nil
+        if isCold { fileSystem.evict() }
         do throws(WALError) {
             if try WriteAheadLog.exists(in: "wal", fileSystem) {
                 let (log, recovered) = try WriteAheadLog.open(
@@ -118,6 +130,23 @@ struct LogDriver {
         capacityBytes = 1 << 40
         fileSystem.crash()
         try reopen()
+    }
+
+    private mutating func expectNoRead(_ call: (inout LogDriver) throws -> Void) throws {
+        let reads = try fileSystem.readsWhenCold(blockBytes: options.geometry.blockBytes) { try call(&self) }
+        #expect(!reads)
+    }
+
+    /// Whatever the log has done since, a reader returns the entries of its moment or no entries at all.
+    private mutating func finishLateRead() throws {
+        guard let (reader, entries) = lateRead.take() else { return }
+        do throws(WALError) {
+            let read = try reader.entries(from: entries[0].index, to: LogIndex(.max), bytesMax: .max)
+            #expect(read == entries)
+        } catch {
+            // An injected fault may hit the reader.
+            #expect(error.code == .unavailable || error.code == .failed)
+        }
     }
 
     private mutating func append(_ log: WriteAheadLog) throws {
@@ -195,6 +224,10 @@ struct LogDriver {
         let held = contents.entries(after: LogIndex(log.firstIndex.rawValue - 1))
         for entry in held { #expect(log.term(at: entry.index) == entry.term) }
         if held.isEmpty { return }
+        if isCold {
+            try finishLateRead()
+            lateRead = (try log.makeReader(), held)
+        }
         let low = random.next(in: 0..<held.count)
         let high = random.next(in: low..<held.count + 1)
         let bytesMax = random.chance(oneIn: 2) ? Int.max : random.next(in: 0..<3000)
@@ -215,6 +248,9 @@ struct LogDriver {
             noSpace += 1
             // There may be room again, or the process may be stopped.
             if random.chance(oneIn: 3) { fileSystem.clearFaults() }
+        case .unavailable:
+            // Only an injected fault keeps a reader from opening a segment of the log.
+            #expect([MemoryFault.inputOutputError, MemoryFault.noSpace].contains(error.cause?.errno))
         case .failed:
             failures += 1
             if let log {

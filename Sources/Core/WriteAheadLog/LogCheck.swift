@@ -10,6 +10,8 @@ import MartletPrimitives
 ///
 /// Owner: the thread that runs the check.
 package struct LogCheck {
+    package typealias Open = (String) throws(IOError) -> any File
+
     package enum Step: Equatable {
         case more
         case finished
@@ -19,20 +21,22 @@ package struct LogCheck {
 
     private let directory: String
     private let fileSystem: any FileSystem
-    private let open: (String) throws(IOError) -> any File
+    private let open: Open
+    private let openNewest: Open
     /// The sequence of the segment that is being checked, or a lower one.
     private var sequence: UInt64 = 0
     /// The offset of the next record; 0 before the segment's header.
     private var offset = 0
     private var chain: UInt32 = 0
 
-    /// - Parameter open: opens a segment for reading.
-    package init(
-        in directory: String, _ fileSystem: any FileSystem, open: @escaping (String) throws(IOError) -> any File
-    ) {
+    /// - Parameters:
+    ///   - open: opens a segment for reading.
+    ///   - openNewest: replaces `open` for the segment that takes the appends, which must not wait for the check.
+    package init(in directory: String, _ fileSystem: any FileSystem, open: @escaping Open, openNewest: Open? = nil) {
         self.directory = directory
         self.fileSystem = fileSystem
         self.open = open
+        self.openNewest = openNewest ?? open
     }
 
     /// Verifies about `bytesMax` bytes.
@@ -52,10 +56,12 @@ package struct LogCheck {
 
         var fault: WALError?
         do throws(IOError) {
-            let file = try open(segment.path)
             let isNewest = segments.count == 1
+            let file = try (isNewest ? openNewest : open)(segment.path)
             let end = mark.flatMap { $0.sequence == sequence && isNewest ? $0.offset : nil }
-            let successor = segments.dropFirst().first?.path
+            let successor = segments.dropFirst().first.map {
+                Successor(path: $0.path, open: segments.count == 2 ? openNewest : open)
+            }
             guard let outcome = try verify(file, syncedEnd: end, successor: successor, bytesMax: bytesMax) else {
                 return .more
             }
@@ -72,11 +78,16 @@ package struct LogCheck {
         return segments.count > 1 ? .more : .finished
     }
 
+    private struct Successor {
+        var path: String
+        var open: Open
+    }
+
     private struct SegmentEnd { var fault: String? }
 
     /// Verifies the next records of a segment. Returns nil if the segment has more records to verify.
     private mutating func verify(
-        _ file: any File, syncedEnd: Int?, successor: String?, bytesMax: Int
+        _ file: any File, syncedEnd: Int?, successor: Successor?, bytesMax: Int
     ) throws(IOError) -> SegmentEnd? {
         guard let (header, checksum) = try SegmentHeader.read(file), header.sequence == sequence else {
             return SegmentEnd(fault: "the segment's header has changed")
@@ -105,7 +116,7 @@ package struct LogCheck {
         }
 
         // If the successor's header is damaged, the check of that segment reports it.
-        guard let next = try? SegmentHeader.read(try open(successor)) else { return SegmentEnd() }
+        guard let next = try? SegmentHeader.read(try successor.open(successor.path)) else { return SegmentEnd() }
         return next.header.previous == chain ? SegmentEnd() : changed
     }
 }

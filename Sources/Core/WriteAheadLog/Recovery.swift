@@ -77,9 +77,12 @@ struct Recovery {
         let last = segments[segments.count - 1]
         try repair(last, tornBytes: tornBytes, SegmentReader(last.file, size: last.size, salt: last.salt))
 
+        let pageStart = options.geometry.pageStart(offset)
+        let lastPage = try io { () throws(IOError) in try last.file.read(count: offset - pageStart, at: pageStart) }
+
         let log = WriteAheadLog(
             fileSystem, directory, options, last.header, segments: segments, map: map, hardState: hardState,
-            offset: offset, chain: chain)
+            offset: offset, chain: chain, lastPage: lastPage)
         log.markSynced()
 
         let recovered = WALRecovered(

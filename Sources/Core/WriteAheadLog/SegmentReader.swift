@@ -18,15 +18,18 @@ final class SegmentReader {
     let size: Int
     private let salt: UInt32
     private let windowBytes: Int
+    private let knownEnd: Bytes
     private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var windowStart = 0
     private var windowCount = 0
 
-    init(_ file: any File, size: Int, salt: UInt32, windowBytes: Int = 256 << 10) {
+    /// - Parameter knownEnd: The last bytes before `size`. They are not read from the file.
+    init(_ file: any File, size: Int, salt: UInt32, windowBytes: Int = 256 << 10, knownEnd: Bytes = Bytes()) {
         self.file = file
         self.size = size
         self.salt = salt
         self.windowBytes = windowBytes
+        self.knownEnd = knownEnd
     }
 
     deinit { buffer.deallocate() }
@@ -70,6 +73,19 @@ final class SegmentReader {
         // The window stays empty if the read throws.
         windowCount = 0
         windowStart = offset
-        windowCount = try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<wanted]), at: offset)
+
+        let knownStart = size - knownEnd.count
+        let fileCount = min(wanted, max(0, knownStart - offset))
+        if fileCount > 0 {
+            windowCount = try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<fileCount]), at: offset)
+        }
+        guard windowCount == fileCount, fileCount < wanted else { return }
+
+        let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[fileCount..<wanted])
+        let first = offset + fileCount - knownStart
+        knownEnd.withUnsafeBytes {
+            rest.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[first..<first + rest.count]))
+        }
+        windowCount = wanted
     }
 }

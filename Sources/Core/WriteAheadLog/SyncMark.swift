@@ -14,6 +14,8 @@ import MartletPrimitives
 ///      8  u64  the log's random salt    40  u32  checksum of the last record before the offset, or of the header
 ///     16  u64  sequence of the segment  44       zeros
 ///     24  u64  offset in that segment   60  u32  checksum of bytes 0..<60
+///
+/// Zeros fill the rest of the block, so that a write need not read it. Every release reads only the first 64 bytes.
 struct SyncMark: Equatable {
     static let fileName = "synced.mark"
     private static let bytes = 64
@@ -65,8 +67,8 @@ struct SyncMark: Equatable {
             last: LogIndex(content.number(at: 32)))
     }
 
-    func write(to file: any File) throws(IOError) {
-        let content = Bytes(count: Self.bytes) { content in
+    func write(to file: any File, blockBytes: Int) throws(IOError) {
+        let content = Bytes(count: blockBytes) { content in
             content.initializeMemory(as: UInt8.self, repeating: 0)
             content.store(Self.magic, at: 0)
             content.store(logSalt, at: 8)
@@ -92,7 +94,7 @@ extension WriteAheadLog {
         do throws(IOError) {
             if markFile == nil { markFile = try fileSystem.open(path(SyncMark.fileName), .create) }
             guard let markFile else { return }
-            try mark.write(to: markFile)
+            try mark.write(to: markFile, blockBytes: options.geometry.blockBytes)
             if durably { try markFile.syncData() }
         } catch {
             // The log works without a mark; recovery then detects less.

@@ -31,6 +31,7 @@ package struct WALOptions: Hashable, Sendable {
     /// A sync of a few records fills the rest of their block of 4096 bytes, if that rest is smaller than this. The next
     /// records then dirty one block, and not two.
     package var paddedBytesMax: Int = 0
+    package var geometry = DiskGeometry()
 
     package init(
         segmentBytes: Int = 64 << 20, retainedBytes: Int = 256 << 20, indexStrideBytes: Int = 64 << 10,
@@ -106,6 +107,8 @@ package struct WALError: Error, Hashable, Sendable, CustomStringConvertible {
         case gap
         /// `truncatePrefix(through:)` or `restart(after:hardState:)` removed the requested entries.
         case compacted
+        /// An `EntryReader` cannot open a segment, or the segment was removed during the read. The log stays usable.
+        case unavailable
         /// The file system has no space for the next segment. Nothing was written, and the call may be repeated later.
         case noSpace
         /// The batch is larger than a segment can be (1 GiB). Nothing was written.

@@ -52,7 +52,7 @@ extension WriteAheadLog {
 
             let file = try fileSystem.open(spare, .createExclusive)
             try file.preallocate(size)
-            let checksum = try write(header, to: file)
+            let written = try write(header, to: file, options.geometry)
 
             try fileSystem.rename(spare, to: path)
             try fileSystem.syncDirectory(directory)
@@ -62,7 +62,7 @@ extension WriteAheadLog {
                 fileSystem, directory, options, header,
                 segments: [Segment(header: header, path: path, file: file, size: size)],
                 map: LogMap(base: start, knowsTerm: true), hardState: hardState, offset: SegmentHeader.bytes,
-                chain: checksum)
+                chain: written.checksum, lastPage: written.sector)
             log.markSynced(durably: true)
             return log
         } catch {

@@ -88,9 +88,10 @@ extension WriteAheadLog {
                 let file = try fileSystem.open(path, .readWrite)
 
                 // A file can have its length without its blocks, or with blocks that a failed sync lost. Reserve it
-                // again and write its last byte, so that the next sync makes it durable.
+                // again and write its last block, so that the next sync makes it durable.
                 try file.preallocate(size)
-                try file.writeZeros(1, at: size - 1)
+                let lastBlock = options.geometry.blockStart(size - 1)
+                try file.writeZeros(size - lastBlock, at: lastBlock)
 
                 // The file may have been an old segment, so its content is not known to be zeros.
                 spare = Spare(file: file, size: size, isRecycled: true)
@@ -151,7 +152,10 @@ extension WriteAheadLog {
         let isSmallBatch = batchBytes <= count / 8
         guard reachesUnwrittenBlocks, isSmallBatch, offset + count <= segments[last].size else { return }
 
-        do throws(IOError) { try segments[last].file.writeZeros(count, at: offset) } catch {
+        // The batch has already filled its last block with zeros.
+        let start = options.geometry.blockEnd(offset)
+        let end = min(options.geometry.blockEnd(offset + count), segments[last].size)
+        do throws(IOError) { try segments[last].file.writeZeros(max(0, end - start), at: start) } catch {
             // A full disk is ignored, because the zeros are only an optimization.
             guard error.isNoSpace else { throw fail(error) }
         }
@@ -179,10 +183,12 @@ extension WriteAheadLog {
             knowsBaseTerm: map.term(at: map.last) != nil, hardState: hardState, size: next.size)
         let path = path(header.fileName)
 
-        let checksum: UInt32
+        let written: (sector: Bytes, checksum: UInt32)
         // The spare file is not used again after an error. A failed sync may have lost the file's length, and another
         // sync would not restore it.
-        do throws(IOError) { checksum = try Self.write(header, to: next.file) } catch { throw refuseSpare(error) }
+        do throws(IOError) { written = try Self.write(header, to: next.file, options.geometry) } catch {
+            throw refuseSpare(error)
+        }
         do throws(IOError) { try fileSystem.rename(self.path(Spare.fileName), to: path) } catch {
             throw failUnlessNoSpace(error)
         }
@@ -195,7 +201,8 @@ extension WriteAheadLog {
 
         offset = SegmentHeader.bytes
         syncedOffset = offset
-        chain = checksum
+        chain = written.checksum
+        batch.resume(at: offset, after: written.sector)
 
         statistics.segmentsStarted += 1
         markSynced(durably: true)
@@ -217,13 +224,17 @@ extension WriteAheadLog {
         }
     }
 
-    /// Writes and syncs the header; returns its checksum.
-    static func write(_ header: SegmentHeader, to file: any File) throws(IOError) -> UInt32 {
+    /// Writes and syncs the header, with zeros in the rest of its block.
+    static func write(
+        _ header: SegmentHeader, to file: any File, _ geometry: DiskGeometry
+    ) throws(IOError) -> (sector: Bytes, checksum: UInt32) {
         var checksum: UInt32 = 0
         let sector = Bytes(count: SegmentHeader.bytes) { checksum = header.encode(into: $0) }
-        try sector.withUnsafeBytes { bytes throws(IOError) in try file.write(bytes, at: 0) }
+        let rest = [UInt8](repeating: 0, count: min(geometry.blockBytes, header.size) - sector.count)
+
+        try Bytes(sector.array + rest).withUnsafeBytes { bytes throws(IOError) in try file.write(bytes, at: 0) }
         try file.syncData()
-        return checksum
+        return (sector, checksum)
     }
 
     // MARK: Removing old segments

@@ -12,6 +12,10 @@ package import MartletPrimitives
 // was not appended. A failed write or sync stops the log permanently (`failure`). A batch lies in one segment.
 // A segment is complete and synced before the next one gets its name.
 //
+// An append writes whole blocks, so that the kernel need not read them first (AppendBuffer.swift). It repeats the synced
+// records of its first block byte for byte. The kernel sends whole blocks to the disk in any case, so this exposes no
+// further record to a torn write.
+//
 // FILE FORMAT, version 1. All numbers are little-endian, checksums are CRC-32C. The log is a directory of segments
 // named `SEQUENCE-FIRSTINDEX.wal`, whose sequences have no gap. `next.spare` is prepared as the next segment and holds
 // no records.
@@ -69,6 +73,8 @@ package import MartletPrimitives
 
 /// The Raft log on disk. The head of this file describes the owner thread, the file format and recovery.
 package final class WriteAheadLog {
+    package enum SyncPhase { case began, ended }
+
     let fileSystem: any FileSystem
     let directory: String
     let options: WALOptions
@@ -94,16 +100,19 @@ package final class WriteAheadLog {
     /// The open file of the sync mark; nil before the first mark and after a failed write.
     var markFile: (any File)?
     let sizing: SegmentSizing
-    var batch = BatchBuffer()
+    var batch: AppendBuffer
+    /// Called before and after the `fdatasync` of appended records, so that an owner with a clock can measure it.
+    package var onSync: ((SyncPhase) -> Void)?
     /// The error that stopped the log; nil while the log works.
     package internal(set) var failure: WALError?
     private var isClosed = false
     /// Totals since the log was created or opened.
     package internal(set) var statistics = WALStatistics()
 
+    /// - Parameter lastPage: The last segment's bytes before `offset`, from the start of that page.
     init(
         _ fileSystem: any FileSystem, _ directory: String, _ options: WALOptions, _ header: SegmentHeader,
-        segments: [Segment], map: LogMap, hardState: HardState, offset: Int, chain: UInt32
+        segments: [Segment], map: LogMap, hardState: HardState, offset: Int, chain: UInt32, lastPage: Bytes
     ) {
         self.fileSystem = fileSystem
         self.directory = directory
@@ -117,6 +126,8 @@ package final class WriteAheadLog {
         self.offset = offset
         self.chain = chain
         syncedOffset = offset
+        batch = AppendBuffer(options.geometry)
+        batch.resume(at: offset, after: lastPage)
     }
 
     deinit { batch.deallocate() }
@@ -189,7 +200,9 @@ package final class WriteAheadLog {
         if !hasUnsynced { return }
 
         try padBlock()
+        onSync?(.began)
         do throws(IOError) { try segments[segments.count - 1].file.syncData() } catch { throw fail(error) }
+        onSync?(.ended)
 
         syncedOffset = offset
         statistics.syncs += 1
@@ -279,15 +292,14 @@ package final class WriteAheadLog {
     }
 
     private func writeBatch() throws(WALError) {
-        let segment = segments[segments.count - 1]
-        do throws(IOError) { try segment.file.write(batch.bytes, at: offset) } catch { throw fail(error) }
+        let batchBytes = batch.count
+        do throws(IOError) { try batch.write(to: segments[segments.count - 1], at: offset) } catch { throw fail(error) }
 
-        offset += batch.count
-        statistics.bytesWritten += UInt64(batch.count)
+        offset += batchBytes
+        statistics.bytesWritten += UInt64(batchBytes)
         statistics.writes += 1
 
-        try zeroAhead(batchBytes: batch.count)
-        batch.end()
+        try zeroAhead(batchBytes: batchBytes)
     }
 
     /// Adds a record to the batch; `fill` writes all of the body.
@@ -321,7 +333,7 @@ package final class WriteAheadLog {
         if isClosed { throw WALError(.closed, "the log is closed", file: directory) }
     }
 
-    /// Stops the log after a failed read, write or sync: every later call throws the returned error.
+    /// Stops the log after a failed write or sync: every later call throws the returned error.
     func fail(_ error: IOError) -> WALError {
         let failure = WALError(.failed, "the file system failed, the log is stopped", cause: error)
         self.failure = failure

@@ -7,7 +7,7 @@ extension SystemFileSystem {
     package func openOnDevice(_ path: String) throws(IOError) -> any File {
         let descriptor = martlet_open(path, Int32(MARTLET_OPEN_DEVICE))
         guard descriptor >= 0 else { return try open(path, .readOnly) }
-        return SystemFile(path: path, descriptor: descriptor, readsDevice: true)
+        return SystemFile(path: path, descriptor: descriptor, reading: .device)
     }
 
     /// Opens a file whose reads return zeros for the blocks that the disk cannot read. Checksums then show what is

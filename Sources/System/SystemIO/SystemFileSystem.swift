@@ -110,14 +110,22 @@ private func check(_ result: Int32, _ operation: IOError.Operation, _ path: Stri
 
 /// An open file descriptor. If nobody calls `close()`, it is closed when the object is released.
 final class SystemFile: File {
+    enum Reading {
+        case ordinary
+        /// See `SystemFileSystem.openOnDevice`.
+        case device
+        /// See `SystemFileSystem.openBesideWriter`.
+        case besideWriter
+    }
+
     var path: String
     private var descriptor: Int32
-    private let readsDevice: Bool
+    private let reading: Reading
 
-    init(path: String, descriptor: Int32, readsDevice: Bool = false) {
+    init(path: String, descriptor: Int32, reading: Reading = .ordinary) {
         self.path = path
         self.descriptor = descriptor
-        self.readsDevice = readsDevice
+        self.reading = reading
     }
 
     deinit {
@@ -126,7 +134,10 @@ final class SystemFile: File {
 
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(IOError) -> Int {
         guard let base = buffer.baseAddress else { return 0 }
-        let count = (readsDevice ? martlet_read_device : martlet_read)(descriptor, base, buffer.count, Int64(offset))
+        if reading == .besideWriter { PageCache.load(offset..<offset + buffer.count, of: descriptor) }
+
+        let read = reading == .device ? martlet_read_device : martlet_read
+        let count = read(descriptor, base, buffer.count, Int64(offset))
         if count >= 0 { return Int(count) }
 
         var error = IOError(.read, path, errno: Int32(-count), offset: offset)

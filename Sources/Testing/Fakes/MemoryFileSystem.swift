@@ -160,6 +160,23 @@ package final class MemoryFileSystem: FileSystem, @unchecked Sendable {
     /// Simulates a power failure and a restart. The comment of the type says what remains.
     package func crash() { locked { $0.crash() } }
 
+    /// Empties the page cache, except for writes that await their sync. Reads then miss what a failed sync has lost.
+    package func evict() {
+        locked { state in
+            for node in state.nodes.keys.sorted() { state.nodes[node]!.evict() }
+        }
+    }
+
+    /// Runs `body`, and returns whether it would wait for a read if nothing were cached: whether it reads a file, or
+    /// writes a part of a block.
+    package func readsWhenCold(blockBytes: Int, _ body: () throws -> Void) rethrows -> Bool {
+        let readsBefore = operationCount(of: .read)
+        locked { $0.writeBounds = 0 }
+
+        try body()
+        return operationCount(of: .read) > readsBefore || !locked { $0.writeBounds.isMultiple(of: blockBytes) }
+    }
+
     /// Makes a later operation fail as `fault` says.
     package func inject(_ fault: MemoryFault) { locked { $0.faults.append(fault) } }
 
@@ -243,6 +260,8 @@ package final class MemoryFileSystem: FileSystem, @unchecked Sendable {
         }
     }
 
+    fileprivate func noteWrite(count: Int, at offset: Int) { locked { $0.writeBounds |= count | offset } }
+
     fileprivate func unlock(_ path: String, generation: Int) {
         locked { if $0.generation == generation { $0.locks.remove(path) } }
     }
@@ -292,6 +311,7 @@ private final class MemoryFile: File {
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(IOError) {
+        fileSystem.noteWrite(count: bytes.count, at: offset)
         try run(.write, at: offset, growingTo: offset + bytes.count) { state, node in
             let part = UnsafeRawBufferPointer(rebasing: bytes[..<state.random.next(in: 0..<bytes.count + 1)])
             state.nodes[node]!.apply(.write(offset, [UInt8](part)))

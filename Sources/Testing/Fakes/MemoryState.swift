@@ -15,6 +15,8 @@ struct MemoryState {
     var nextNode = 1
     var faults: [MemoryFault] = []
     var counts: [IOError.Operation: Int] = [:]
+    /// The bitwise OR of the offsets and lengths of writes. Its lowest bit is their common alignment.
+    var writeBounds = 0
     var locks: Set<String> = []
     /// Each crash increases this number. File objects of an older generation are invalid.
     var generation = 0
@@ -150,6 +152,11 @@ struct MemoryNode {
     mutating func apply(_ change: Change) {
         bytes.apply(change)
         pending.append(change)
+    }
+
+    mutating func evict() {
+        bytes = durable
+        for change in pending { bytes.apply(change) }
     }
 
     mutating func sync() {

@@ -40,6 +40,14 @@ extension ClusterTests {
                     _ = try? await follower.client.put("a", "2")
                     return false
                 }
+
+                try follower.slowDisk?.set(sync: .zero, write: .milliseconds(600))
+                try await eventually("a write was slow") {
+                    if follower.server.logText.contains("slow write to the write-ahead log") { return true }
+                    _ = try? await follower.client.put("a", "3")
+                    return false
+                }
+                try follower.slowDisk?.reset()
             }
         }
 

@@ -1,5 +1,5 @@
 // The log owner's decisions: writes and syncs batches, holds batches back while the disk is full, cuts the log,
-// reserves segments ahead of need, and reads entries back for members that lag.
+// reserves segments ahead of need, and prepares reads for members that lag.
 //
 // Callers: `LogOwner` in production and `MemberDriver` in the simulator. Each passes its inbox to `write` and delivers
 // the results. It then calls `maintainSegments`, and delivers those results too.
@@ -27,6 +27,8 @@ package struct LogActions: Sendable {
     package var messages: [Message] = []
     /// True if this call synced the log.
     package var didSync = false
+    /// A read that the caller runs beside the next turns. Its result goes to the replica.
+    package var read: PreparedLogRead?
 
     package init() {}
 
@@ -34,6 +36,7 @@ package struct LogActions: Sendable {
         events.removeAll(keepingCapacity: true)
         messages.removeAll(keepingCapacity: true)
         didSync = false
+        read = nil
     }
 }
 
@@ -103,7 +106,7 @@ package struct LogTurn {
 
     // MARK: Segments
 
-    /// Cuts the log when asked to, reserves the next segment, and reads entries back. Called after the results of
+    /// Cuts the log when asked to, reserves the next segment, and prepares a read. Called after the results of
     /// `write` are handed on, because no client waits for this work.
     ///
     /// - Parameter now: monotonic nanoseconds.
@@ -121,7 +124,7 @@ package struct LogTurn {
         isDiskFull = !hasRoom || isBehind
 
         if let first = writer.takeNewFirstIndex() { actions.events.append(.logBegins(at: first)) }
-        if let read { actions.events.append(try writer.read(read)) }
+        if let read { actions.read = try writer.prepare(read) }
         read = nil
     }
 

@@ -49,6 +49,9 @@ package final class LogWriter {
     /// Bytes written to the log since it was opened.
     package var bytesWritten: UInt64 { log.statistics.bytesWritten }
 
+    /// Sets `WriteAheadLog.onSync`.
+    package func observeSyncs(_ observer: @escaping (WriteAheadLog.SyncPhase) -> Void) { log.onSync = observer }
+
     /// Makes the calling thread the log's owner.
     package func adoptByCurrentThread() { log.adoptByCurrentThread() }
 
@@ -119,14 +122,9 @@ package final class LogWriter {
         return reportedFirstIndex
     }
 
-    /// Reads entries back for a member that lags, and returns the response to `LogItem.read`.
-    ///
-    /// - Throws: `.corrupt` when a record cannot be read back, `.failed`: the process must stop.
-    package func read(_ read: LogRead) throws(WALError) -> ReplicaEvent {
-        guard read.from >= log.firstIndex else { return .logUnavailable }
-        let entries = try log.entries(from: read.from, to: read.to, bytesMax: read.bytesMax)
-        if entries.isEmpty { return .logUnavailable }
-        return .logEntries(entries)
+    /// Prepares a read for a member that lags. Does no I/O.
+    package func prepare(_ read: LogRead) throws(WALError) -> PreparedLogRead {
+        PreparedLogRead(wanted: read, reader: try log.makeReader())
     }
 
     /// True if disk space for the next segment is reserved.

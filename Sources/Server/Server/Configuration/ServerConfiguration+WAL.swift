@@ -1,7 +1,9 @@
+import MartletDataTransfer
+import MartletSystemIO
 import MartletWriteAheadLog
 
 extension ServerConfiguration {
-    /// The segment size, retention and padding of the write-ahead log.
+    /// The segment size, retention, padding and geometry of the write-ahead log.
     var logOptions: WALOptions {
         // The log of a volatile store takes memory, and there are no followers to keep entries for.
         let isVolatile = volatile.durableURL != nil
@@ -10,6 +12,8 @@ extension ServerConfiguration {
         // Most writes of an idle control plane are smaller than this limit, so each dirties one block instead of two.
         var options = WALOptions()
         options.paddedBytesMax = 768
+        options.geometry = DiskGeometry(
+            blockBytes: SystemFileSystem().blockBytes(directory.log), pageBytes: SystemFileSystem.pageBytes)
         return options
     }
 }

@@ -83,7 +83,8 @@ struct BackgroundCheck {
 
         if let next = step?.next { return .storeFile(offset: next) }
         let files = SystemFileSystem()
-        return .log(LogCheck(in: context.configuration.directory.log, files, open: files.openOnDevice))
+        let directory = context.configuration.directory.log
+        return .log(LogCheck(in: directory, files, open: files.openOnDevice, openNewest: files.openEvicted))
     }
 
     private func verifyLog(_ check: LogCheck) -> Phase? {

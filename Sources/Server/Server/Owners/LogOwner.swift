@@ -30,6 +30,7 @@ final class LogOwner {
     private let failStop: FailStop
     private let clock = SystemClock()
     private var turn: LogTurn
+    private var catchUp: CatchUpReader
     /// The log's thread, once there is one.
     private var thread: WorkerThread?
     private var actions = LogActions()
@@ -37,6 +38,9 @@ final class LogOwner {
     private var countedBytes: UInt64 = 0
     /// The time at which the running `write` began.
     private var writeStart: UInt64 = 0
+    private var syncStart: UInt64 = 0
+    /// The time that the running `write` has spent in `fdatasync`.
+    private var syncNanoseconds: UInt64 = 0
 
     init(_ context: MemberContext, writer: LogWriter, peers: PeerNetwork) {
         self.writer = writer
@@ -47,7 +51,9 @@ final class LogOwner {
         logger = context.logger
         failStop = context.failStop
         turn = LogTurn(writer: writer)
+        catchUp = CatchUpReader(context)
         writer.onWritten = { [weak self] in self?.noteWrite() }
+        writer.observeSyncs { [weak self] in self?.noteSync($0) }
     }
 
     // MARK: On the replica thread
@@ -117,8 +123,12 @@ final class LogOwner {
     /// Writes and syncs the replica's batches.
     private func write(_ items: [LogItem]) {
         writeStart = clock.now()
+        syncNanoseconds = 0
         useDisk { () throws(WALError) in try turn.write(items, into: &actions) }
-        if actions.didSync { noteSync(nanoseconds: clock.now() - writeStart) }
+
+        let nanoseconds = clock.now() - writeStart
+        if actions.didSync { metrics.walFsync.observe(nanoseconds: nanoseconds) }
+        if nanoseconds > Self.slowSyncNanoseconds { warnOfSlowWrite(nanoseconds: nanoseconds) }
         publish()
     }
 
@@ -128,6 +138,7 @@ final class LogOwner {
         useDisk { () throws(WALError) in
             try turn.maintainSegments(now: clock.now(), into: &actions)
         }
+        if let read = actions.read { catchUp.submit(read) }
 
         if turn.keepsDamagedSegment {
             inboxes.wantsCommit.store(true, ordering: .releasing)
@@ -137,6 +148,7 @@ final class LogOwner {
     }
 
     private func close() {
+        catchUp.close()
         turn.damagedSegment = disks.damagedSegment.load(ordering: .relaxed)
         do { try turn.close() } catch { logger.error("closing the log", metadata: ["error": "\(error)"]) }
     }
@@ -156,13 +168,22 @@ final class LogOwner {
         if writer.bytesWritten > countedBytes { metrics.walWrite.observe(nanoseconds: clock.now() - writeStart) }
     }
 
-    private func noteSync(nanoseconds: UInt64) {
-        metrics.walFsync.observe(nanoseconds: nanoseconds)
-        guard nanoseconds > Self.slowSyncNanoseconds else { return }
+    private func noteSync(_ phase: WriteAheadLog.SyncPhase) {
+        switch phase {
+        case .began: syncStart = clock.now()
+        case .ended: syncNanoseconds += clock.now() - syncStart
+        }
+    }
 
+    /// Names the part that took longer: the sync, or the writes around it, which include the start of a segment.
+    private func warnOfSlowWrite(nanoseconds: UInt64) {
+        let writeNanoseconds = nanoseconds - syncNanoseconds
         logger.warning(
-            "slow fdatasync",
-            metadata: ["took": .duration(nanoseconds), "expected-duration": .duration(Self.slowSyncNanoseconds)])
+            syncNanoseconds >= writeNanoseconds ? "slow fdatasync" : "slow write to the write-ahead log",
+            metadata: [
+                "took": .duration(nanoseconds), "expected-duration": .duration(Self.slowSyncNanoseconds),
+                "write": .duration(writeNanoseconds), "fdatasync": .duration(syncNanoseconds),
+            ])
     }
 
     private func publish() {

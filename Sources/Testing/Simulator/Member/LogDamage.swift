@@ -94,7 +94,7 @@ struct LogZones {
     /// no record is known to be synced.
     func cut(_ fileSystem: MemoryFileSystem, shortens: Bool, _ random: inout PRNG) -> LogDamage? {
         guard let segment = segments.last,
-            let mark = fileSystem.contents(of: parentDirectory(of: segment.path) + "/synced.mark"), mark.count == 64
+            let mark = fileSystem.contents(of: parentDirectory(of: segment.path) + "/synced.mark"), mark.count >= 64
         else { return nil }
 
         // A mark that a failed write has torn proves nothing.

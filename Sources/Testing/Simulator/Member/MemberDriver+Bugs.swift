@@ -84,7 +84,9 @@ extension MemberDriver {
         guard index > applied else { return }
 
         let read = LogRead(from: applied.advanced(by: 1), to: index.advanced(by: 1), bytesMax: 1 << 20)
-        if case .logEntries(let entries) = try core.logWriter.read(read) { applyInbox.append(.entries(entries)) }
+        if case .logEntries(let entries) = try core.logWriter.prepare(read).run() {
+            applyInbox.append(.entries(entries))
+        }
     }
 
     // MARK: Log

@@ -14,15 +14,20 @@ extension MemberDriver {
         try write(items)
         replicaInbox += logActions.events
 
-        try appender.maintainSegments(now: now, into: &logActions)
+        try maintainSegments()
         replicaInbox += logActions.events
     }
 
     /// Writes the log within the replica's turn. Returns true if the log has responses for the replica.
     func respondsToItself() throws(WALError) -> Bool {
         try write(replicaActions.logItems)
-        if logActions.events.isEmpty { try appender.maintainSegments(now: now, into: &logActions) }
+        if logActions.events.isEmpty { try maintainSegments() }
         return !logActions.events.isEmpty
+    }
+
+    private func maintainSegments() throws(WALError) {
+        try appender.maintainSegments(now: now, into: &logActions)
+        if let read = logActions.read { logActions.events.append(try read.run()) }
     }
 
     private func write(_ items: [LogItem]) throws(WALError) {

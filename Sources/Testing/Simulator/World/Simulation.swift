@@ -126,6 +126,8 @@ package final class Simulation {
 
         core.log.segmentBytes = options.segmentBytes
         core.log.retainedBytes = options.retainedBytes
+        // Blocks and pages are small, so that the small segments have many of them.
+        core.log.geometry = DiskGeometry(blockBytes: 512, pageBytes: 1024)
         if options.sparesFlash {
             core.log.paddedBytesMax = 768
             core.leases.deferredSecondsMin = 0
