@@ -393,12 +393,17 @@ final class OpenSSL: Sendable {
         try files.replaceAuthority()
         try files.issue("m1")
         try files.issue("m2")
-        // The files are checked once a second, and only when there is a new connection.
-        try await Task.sleep(nanoseconds: 1_100_000_000)
+        // A check may fall between two of these writes, so a connection with the new files is the proof of the reload.
+        try files.issue("m4")
+        let fresh = try await TestMember(4, tls: files.tls("m4"))
+        fresh.knows((b, b.url))
+        #expect(try await eventually { fresh.isConnected(to: b) })
+        await stop(fresh)
         proxy.cut()
         #expect(try await eventually { a.log.lines("peer became active").count == 2 }, "\(a.log.lines())")
-        #expect(a.log.lines("peer certificates were reloaded").count >= 1)
-        #expect(b.log.lines("peer certificates were reloaded").count == 1)
+        for member in [a, b] {
+            #expect(try await eventually { !member.log.lines("peer certificates were reloaded").isEmpty })
+        }
         let c = try await TestMember(3, tls: old.tls("old"))
         c.knows((b, b.url))
         #expect(try await eventually { c.status(b)?.lastError != nil })

@@ -53,6 +53,23 @@ import Testing
         #expect(server.reloads == 1, "unchanged files are not read again")
     }
 
+    @Test func withoutAnIntervalOnlyTheWatcherReadsFiles() throws {
+        let files = try Certificates()
+        let control = Control()
+        let server = try TLSContextSource(
+            files.serverConfiguration(), checkInterval: nil, now: { control.time.withLockedValue { $0 } })
+        let old = server.current().certificate
+
+        let new = try files.replaceServer().certificate
+        control.pass(.hours(1))
+        #expect(server.current().certificate == old)
+
+        server.reloadIfChanged()
+        server.reloadIfChanged()
+        #expect(server.current().certificate?.serialNumber == new.serialNumber)
+        #expect(server.reloads == 1)
+    }
+
     @Test func badReplacementKeepsTheOld() throws {
         let files = try Certificates()
         let control = Control()

@@ -1,4 +1,3 @@
-import Logging
 package import MartletPrimitives
 package import MartletTransport
 package import NIOCore
@@ -17,11 +16,10 @@ extension PeerNetwork {
     package static func failure(
         dialling url: ServerURL, key: [UInt8], tls: PeerTLS, group: any EventLoopGroup
     ) async -> String? {
-        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
         let keys = MemberKeys()
         keys.set([.none: key])
         do {
-            let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: PeerLimits(), keys: keys)
+            let dialer = PeerDialer(security: try await PeerSecurity.load(tls), limits: PeerLimits(), keys: keys)
             try await dialer.connect(url, on: group.next()).close()
             return nil
         } catch let status as RPCStatus {

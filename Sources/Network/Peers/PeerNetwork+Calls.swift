@@ -1,4 +1,3 @@
-import Logging
 package import MartletPrimitives
 package import MartletTransport
 import NIOConcurrencyHelpers
@@ -37,8 +36,7 @@ extension PeerNetwork {
     package static func join(
         at url: ServerURL, body: Bytes, tls: PeerTLS, timeout: TimeAmount, group: any EventLoopGroup
     ) async throws -> Bytes {
-        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
-        let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: PeerLimits())
+        let dialer = PeerDialer(security: try await PeerSecurity.load(tls), limits: PeerLimits())
         let connection = try await dialer.connect(url, on: group.next())
         defer { connection.close() }
 
@@ -51,10 +49,9 @@ extension PeerNetwork {
     package static func fetchMembers(
         from urls: [ServerURL], tls: PeerTLS?, timeout: TimeAmount, group: any EventLoopGroup
     ) async throws(PeerError) -> FetchedMembers {
-        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
         var limits = PeerLimits()
         limits.connectTimeout = timeout
-        let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: limits)
+        let dialer = PeerDialer(security: try await PeerSecurity.load(tls), limits: limits)
 
         var reasons: [String] = []
         for url in urls {

@@ -1,4 +1,3 @@
-import Logging
 package import MartletPrimitives
 package import MartletTransport
 import MartletTransportSecurity
@@ -26,10 +25,9 @@ extension PeerNetwork {
         at url: ServerURL, standing: Bytes, tls: PeerTLS, from localAddress: String?, timeout: TimeAmount,
         group: any EventLoopGroup
     ) async throws -> MetPeer {
-        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
         var limits = PeerLimits()
         limits.connectTimeout = timeout
-        let security = try PeerSecurity(tls, logger: silent)
+        let security = try await PeerSecurity.load(tls)
         let dialer = PeerDialer(security: security, limits: limits, localAddress: localAddress)
 
         let connection: PeerConnection = try await dialer.connect(url, on: group.next())

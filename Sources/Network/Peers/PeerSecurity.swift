@@ -29,13 +29,21 @@ final class PeerSecurity: Sendable {
         let tls = tls ?? PeerTLS()
         let dialling: TLSContextSource?
         do throws(TLSError) {
-            server = if let server = tls.server { try TLSContextSource(server, report: report) } else { nil }
-            dialling = if tls != PeerTLS() { try TLSContextSource(tls.client, report: report) } else { nil }
+            server = if let server = tls.server { try CertificateWatch.makeSource(server, report: report) } else { nil }
+            dialling = if tls != PeerTLS() { try CertificateWatch.makeSource(tls.client, report: report) } else { nil }
         } catch { throw PeerError(.configuration, "peer TLS: \(error.message)") }
 
         client = Mutex(dialling)
         self.tls = tls
         verifiesClients = server?.configuration.verification == .requireClientCertificate
+    }
+
+    /// Reads the TLS files for a single call. The threads of tasks must not wait for them, because they also dial the
+    /// peers and collect the metrics.
+    static func load(_ tls: PeerTLS?) async throws(PeerError) -> PeerSecurity {
+        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
+        guard let tls, tls != PeerTLS() else { return try PeerSecurity(nil, logger: silent) }
+        return try await FileThread.run { () throws(PeerError) in try PeerSecurity(tls, logger: silent) }
     }
 
     /// True if this member has a certificate, which it needs to listen on https URLs.

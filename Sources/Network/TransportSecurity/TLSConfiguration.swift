@@ -91,7 +91,7 @@ package struct TLSConfiguration: Sendable, Equatable {
     }
 
     /// The files that a context is made from. If one changes, a new context is needed.
-    var files: [String] {
+    package var files: [String] {
         [certificateFile, keyFile, trustedCAFile, revocationListFile].compactMap { $0 }
     }
 
@@ -139,4 +139,10 @@ package struct TLSConfiguration: Sendable, Equatable {
 
     /// Throws `configuration` for a cipher suite, by its Go name, that is unknown or missing in this OpenSSL.
     package static func check(cipherSuites: [String]) throws(TLSError) { _ = try CipherSuites(goNames: cipherSuites) }
+
+    /// Returns whether the Go names are valid, and leave no cipher suite for TLS 1.2.
+    package static func excludesTLS12(cipherSuites: [String]) -> Bool {
+        guard let suites = try? CipherSuites(goNames: cipherSuites) else { return false }
+        return suites.tls12 == nil
+    }
 }

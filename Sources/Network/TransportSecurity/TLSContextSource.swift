@@ -18,7 +18,7 @@ package final class TLSContextSource: Sendable {
     private struct State {
         var context: TLSContext
         var signatures: [SecretFile.Signature]
-        var nextCheck: NIODeadline
+        var lastCheck: NIODeadline
         var isChecking = false
         var reloads = 0
         var failures = 0
@@ -26,7 +26,7 @@ package final class TLSContextSource: Sendable {
     }
 
     package let configuration: TLSConfiguration
-    private let checkInterval: TimeAmount
+    private let checkInterval: TimeAmount?
     private let now: @Sendable () -> NIODeadline
     private let report: @Sendable (Event) -> Void
     private let state: NIOLockedValueBox<State>
@@ -37,10 +37,11 @@ package final class TLSContextSource: Sendable {
     /// Loads the files. Throws the errors of `TLSContext`.
     ///
     /// - Parameters:
+    ///   - checkInterval: Nil if `current()` must touch no file. Another thread then calls `reloadIfChanged()`.
     ///   - now: The clock for `checkInterval`.
     ///   - report: Called on the thread that noticed a change, without a lock.
     package init(
-        _ configuration: TLSConfiguration, checkInterval: TimeAmount = .seconds(1),
+        _ configuration: TLSConfiguration, checkInterval: TimeAmount? = .seconds(1),
         now: @escaping @Sendable () -> NIODeadline = { NIODeadline.now() },
         report: @escaping @Sendable (Event) -> Void = { _ in }
     ) throws(TLSError) {
@@ -52,7 +53,7 @@ package final class TLSContextSource: Sendable {
         self.now = now
         self.report = report
         state = NIOLockedValueBox(
-            State(context: context, signatures: signatures, nextCheck: now() + checkInterval))
+            State(context: context, signatures: signatures, lastCheck: now()))
     }
 
     /// The context for a new connection. If `checkInterval` has passed since the last check, checks the files for
@@ -60,22 +61,27 @@ package final class TLSContextSource: Sendable {
     package func current() -> TLSContext {
         let time = now()
         let isDue = state.withLockedValue { state in
-            if state.isChecking || time < state.nextCheck { return false }
+            guard let checkInterval, !state.isChecking, time >= state.lastCheck + checkInterval else { return false }
             state.isChecking = true
-            state.nextCheck = time + checkInterval
+            state.lastCheck = time
             return true
         }
 
         if isDue {
-            let signatures = Self.signatures(of: configuration)
-            // After an error, load the files again even if they have not changed. The cause may be elsewhere, such as
-            // the permissions of a directory or a limit of open files.
-            let mustLoad = state.withLockedValue { $0.signatures != signatures || $0.lastError != nil }
-            if mustLoad { _ = load() }
+            reloadIfChanged()
             state.withLockedValue { $0.isChecking = false }
         }
 
         return state.withLockedValue { $0.context }
+    }
+
+    /// Loads the files if they have changed. May wait for the disk, but never makes `current()` wait on other threads.
+    package func reloadIfChanged() {
+        let signatures = Self.signatures(of: configuration)
+        // After an error, load the files again even if they have not changed. The cause may be elsewhere, such as the
+        // permissions of a directory or a limit of open files.
+        let mustLoad = state.withLockedValue { $0.signatures != signatures || $0.lastError != nil }
+        if mustLoad { _ = load() }
     }
 
     /// Loads the files now, even if they have not changed. If they are invalid, keeps the old context and returns the

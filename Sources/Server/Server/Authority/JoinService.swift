@@ -47,25 +47,38 @@ struct JoinService {
     let logger: Logger
 
     func respond(_ body: Bytes, then reply: @escaping Reply) {
-        do throws(RPCStatus) {
-            if let trial = JoinTrial(decoding: body) { return try respond(trial, then: reply) }
-            advance(try candidate(body), then: reply)
-        } catch { reply(.failure(error)) }
+        let trial = JoinTrial(decoding: body)
+        FileThread.submit(from: eventLoop) { [pki, settings] () throws(RPCStatus) -> Candidate in
+            if let trial { return try Self.candidate(trial, pki) }
+            return try Self.candidate(body, pki, settings)
+        } then: { result in
+            switch result {
+            case .failure(let status): reply(.failure(status))
+            case .success(let candidate):
+                if let trial { return respond(trial, candidate, then: reply) }
+                advance(candidate, then: reply)
+            }
+        }
     }
 
-    /// Refuses what a join would refuse, and a server that this member cannot dial.
-    private func respond(_ trial: JoinTrial, then reply: @escaping Reply) throws(RPCStatus) {
+    /// Checks the token's seal, which needs the CA's files.
+    private static func candidate(_ trial: JoinTrial, _ pki: MemberPKI) throws(RPCStatus) -> Candidate {
         let token = trial.token
         let url = trial.peerURL
-        try checkSeal(of: token, advice: "run `martletctl invite`")
+        try checkSeal(of: token, pki, advice: "run `martletctl invite`")
 
         var member = ClusterMember(id: token.member, name: trial.name, peerURLs: [url.description], isLearner: true)
         // A trial carries no key. The token stands in for it, because it equals no member's key.
         member.key = Array(token.text.utf8)
         if token.isStoreOnly { member.role = .storeOnlyHost }
-        let candidate = Candidate(
+        return Candidate(
             token: token, member: member, response: Bytes(), removesPredecessor: true, expiry: Self.expiry(of: token))
+    }
 
+    /// Refuses what a join would refuse, and a server that this member cannot dial.
+    private func respond(_ trial: JoinTrial, _ candidate: Candidate, then reply: @escaping Reply) {
+        let token = trial.token
+        let url = trial.peerURL
         requests.linearize { [eventLoop] error in
             if let error { return reply(.failure(RPCStatus(error))) }
 
@@ -85,7 +98,7 @@ struct JoinService {
         }
     }
 
-    private func checkSeal(of token: JoinToken, advice: String) throws(RPCStatus) {
+    private static func checkSeal(of token: JoinToken, _ pki: MemberPKI, advice: String) throws(RPCStatus) {
         guard let authority = try? pki.authority(of: .peer) else { throw Self.withoutKey }
         guard token.isMade(by: authority) else {
             throw RPCStatus(Self.refusal, "this cluster has not made the token: \(advice) at one of its members")
@@ -98,12 +111,14 @@ struct JoinService {
 
     /// Checks the token's seal, and issues the certificates. The caller receives them only after it has become a
     /// member.
-    private func candidate(_ body: Bytes) throws(RPCStatus) -> Candidate {
+    private static func candidate(
+        _ body: Bytes, _ pki: MemberPKI, _ settings: FollowedSettings
+    ) throws(RPCStatus) -> Candidate {
         guard let fields = TextFields.decode(body), fields.count >= 5, let token = JoinToken(fields[0]),
             let key = Base64.standard.decode(fields[2].utf8), let urls = try? ServerURL.list(fields[3]), !urls.isEmpty
         else { throw RPCStatus(Self.refusal, JoinTrial.unreadable) }
         guard let root = try? SecretFile.read(pki.root) else { throw Self.withoutKey }
-        try checkSeal(of: token, advice: "run `martletctl token create`")
+        try checkSeal(of: token, pki, advice: "run `martletctl token create`")
 
         do throws(TLSError) {
             let name = CertificateRenewal.memberName

@@ -22,7 +22,7 @@ final class ClientEndpoints: HTTPResponder {
 
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         guard access.admits(request, reply) else { return }
-        if let response = issuing?.response(to: request) { return reply.send(response) }
+        if let issuing, issuing.handles(request) { return issuing.respond(to: request, reply: reply) }
 
         // OPTIONS gets the same response on every path, so it bypasses the gateway.
         if let gateway, request.method != "OPTIONS", let path = Gateway.path(request.path) {

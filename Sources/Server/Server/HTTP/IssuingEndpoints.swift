@@ -7,7 +7,7 @@ import MartletTransportSecurity
 import NIOCore
 import Synchronization
 
-/// Makes join tokens and client certificates for the administrator. Owner: the event loop.
+/// Makes join tokens and client certificates for the administrator. The CA's files are read on the `FileThread`.
 ///
 /// - `POST /martlet/token?seconds=N&replace=ID` responds with a token. `replace` is optional, and hexadecimal.
 ///   With `&role=store-only`, and for the successor of a store-only member, the token is for such a member.
@@ -15,16 +15,33 @@ import Synchronization
 ///   The public key is in DER form and Base64 for URLs.
 struct IssuingEndpoints {
     private static let secondsMax: Int64 = 100 * 365 * 86_400
+    private static let tokenPath = "/martlet/token"
 
     let pki: MemberPKI
     let stateMachine: StateMachine
     let logger: Logger
 
-    /// Returns nil for other paths.
-    func response(to request: HTTPRequest) -> HTTPResponse? {
-        let isToken = request.path == "/martlet/token"
-        guard isToken || request.path == "/martlet/certificate" else { return nil }
+    func handles(_ request: HTTPRequest) -> Bool {
+        request.path == Self.tokenPath || request.path == "/martlet/certificate"
+    }
 
+    /// Call this on the request's event loop.
+    func respond(to request: HTTPRequest, reply: HTTPReply) {
+        if let refusal = Self.refusal(of: request) { return reply.send(refusal) }
+
+        let isToken = request.path == Self.tokenPath
+        let query = request.query
+        FileThread.submit(from: reply.eventLoop) {
+            issue(isToken: isToken, query: query)
+        } then: { result in
+            switch result {
+            case .success(let response): reply.send(response)
+            case .failure(let status): reply.send(Self.refusal(503, status.message))
+            }
+        }
+    }
+
+    private static func refusal(of request: HTTPRequest) -> HTTPResponse? {
         guard (request.connection.peerIdentity as? PeerCertificate)?.commonName == MemberPKI.administrator else {
             return Self.refusal(
                 403,
@@ -32,9 +49,12 @@ struct IssuingEndpoints {
                     + "https endpoint, and give --cacert, --cert and --key")
         }
         guard request.method == "POST" else { return Self.refusal(405, "the method must be POST") }
+        return nil
+    }
 
+    private func issue(isToken: Bool, query: String) -> HTTPResponse {
         func parameter(_ name: String) -> String? {
-            request.query.split(separator: "&").first { $0.hasPrefix(name + "=") }
+            query.split(separator: "&").first { $0.hasPrefix(name + "=") }
                 .map { String($0.dropFirst(name.count + 1)) }
         }
 

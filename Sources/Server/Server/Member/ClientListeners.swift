@@ -209,7 +209,7 @@ struct ClientListeners {
         let source: TLSContextSource
         do {
             try tls.validate()
-            source = try TLSContextSource(
+            source = try CertificateWatch.makeSource(
                 tls,
                 report: { event in
                     switch event {

@@ -323,7 +323,8 @@ final class PeerSide: PeerDelegate {
             return AddressChange.respond(body, from: caller, pki, reply: reply)
         }
         if kind == .authorityKey, let pki = configuration.pki {
-            return reply(pki.authorityKey(for: stateMachine.published.withLock { $0.table[member] }))
+            let caller = stateMachine.published.withLock { $0.table[member] }
+            return FileThread.submit({ () throws(RPCStatus) in try pki.authorityKey(for: caller).get() }, then: reply)
         }
 
         if kind == .report, let monitor = monitor.withLock({ $0 }) {
