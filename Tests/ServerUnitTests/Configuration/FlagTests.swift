@@ -305,6 +305,10 @@ import Testing
         #expect(Self.refusal(["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"]).contains("not be higher"))
         let suites = ["--tls-min-version=TLS1.3", "--cipher-suites=TLS_AES_128_GCM_SHA256"]
         #expect(Self.refusal(suites).contains("cannot be chosen"))
+        let noSuite = ["--auto-tls", "--tls-max-version=TLS1.2", "--cipher-suites=TLS_AES_128_GCM_SHA256"]
+        #expect(Self.refusal(https + noSuite).contains("only suites of TLS 1.3"))
+        _ = try Self.parse(noSuite)
+        _ = try Self.parse(https + noSuite.dropLast())
         let mode = ["--auto-compaction-mode=revision", "--auto-compaction-retention=1h"]
         #expect(Self.refusal(mode).contains("a number of revisions"))
         for (json, reason) in [

@@ -219,5 +219,13 @@ extension ServerConfiguration {
         do throws(TLSError) { try TLSConfiguration.check(cipherSuites: cipherSuites) } catch {
             throw ConfigurationError("--cipher-suites: \(error.message)")
         }
+
+        // A member that also serves clients without TLS is usable although no handshake can succeed.
+        let needsTLS = (listenClientURLs + listenClientHTTPURLs).allSatisfy(\.isSecure)
+        if needsTLS, tlsMaximumVersion == "TLS1.2", TLSConfiguration.excludesTLS12(cipherSuites: cipherSuites) {
+            throw ConfigurationError(
+                "--cipher-suites names only suites of TLS 1.3, but --tls-max-version is TLS1.2: no client could connect"
+            )
+        }
     }
 }
