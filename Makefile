@@ -3,7 +3,7 @@
 PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs python3
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
 TEST_PACKAGES  := etcd-client nghttp2-client openssl python3-pip python3-yaml curl iproute2 procps age sqlite3 \
-    libfaketime
+    libfaketime strace
 SYSTEM_PACKAGES := mmdebstrap systemd-container $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 REFERENCE      := .build/reference
@@ -213,6 +213,7 @@ test-servers: libraries
 	@$(TEST) suites $(call only,$(SUITES))
 	@$(TEST) servers $(call only,$(SERVERS))
 	./scripts/cluster --check
+	./scripts/test-trace
 	@$(MAKE) --no-print-directory dev-build
 	./scripts/test-installation --pattern last_readme.py
 
