@@ -121,7 +121,7 @@ import Testing
         #expect(error?.code == .unavailable)
     }
 
-    @Test("Real files return the same entries beside a writer and from the device")
+    @Test("Real files return the same entries from the page cache and after an eviction")
     func systemReads() throws {
         let directory = try TemporaryDirectory("cold")
         defer { directory.remove() }
@@ -135,8 +135,8 @@ import Testing
         let reader = try log.makeReader()
         let range = (first: LogIndex(1), end: LogIndex(9))
         let cached = try reader.entries(from: range.first, to: range.end, bytesMax: .max, open: system.openBesideWriter)
-        let direct = try reader.entries(from: range.first, to: range.end, bytesMax: .max, open: system.openOnDevice)
-        #expect(cached == entries && direct == entries)
+        let cold = try reader.entries(from: range.first, to: range.end, bytesMax: .max, open: system.openEvicted)
+        #expect(cached == entries && cold == entries)
     }
 
     @Test("A block size that cannot be a part of a page is replaced", arguments: [0, 3000, 1 << 20])

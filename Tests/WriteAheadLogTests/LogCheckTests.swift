@@ -43,6 +43,22 @@ import Testing
         }
     }
 
+    @Test("The newest segment is opened only in the way that spares its appends")
+    func newestSegment() throws {
+        try filledLog().close()
+        let newest = try segmentPaths().last
+        func opener(forNewest: Bool) -> LogCheck.Open {
+            { (path) throws(IOError) in
+                #expect((path == newest) == forNewest)
+                return try files.open(path, .readOnly)
+            }
+        }
+
+        var check = LogCheck(in: "wal", files, open: opener(forNewest: false), openNewest: opener(forNewest: true))
+        let steps = try (0..<3).map { _ in try check.step(bytesMax: .max) }
+        #expect(steps == [.more, .more, .finished])
+    }
+
     @Test("Appends, cuts and reused files during a pass are no damage", arguments: 0..<20 as Range<UInt64>)
     func inUse(seed: UInt64) throws {
         let log = try filledLog()
