@@ -15,7 +15,9 @@ import Testing
         init(seed: UInt64, count: Int, segmentBytes: Int, recycled: Bool = false, close: Bool) throws {
             var random = PRNG(seed: seed)
             fileSystem = MemoryFileSystem(seed: seed)
-            let options = WALOptions(segmentBytes: segmentBytes, retainedBytes: 0, indexStrideBytes: 512)
+            var options = WALOptions(segmentBytes: segmentBytes, retainedBytes: 0, indexStrideBytes: 512)
+            // With small blocks, old records remain after the end of a reused segment.
+            options.geometry = DiskGeometry(blockBytes: 512)
             let log = try makeLog(fileSystem, options, salt: seed)
             var entries: [Entry] = []
             for i in 0..<count {

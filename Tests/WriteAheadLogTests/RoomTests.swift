@@ -23,7 +23,7 @@ import Testing
     }
 
     /// The size of the file with the mark of the last sync, bytes.
-    private static let markBytes = 64
+    private static let markBytes = 4096
 
     /// Limits the volume to its current size plus `bytes`.
     private func leave(_ bytes: Int) throws { fileSystem.setCapacity(bytes: try used() + bytes) }

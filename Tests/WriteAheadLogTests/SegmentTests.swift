@@ -15,7 +15,8 @@ import Testing
     @Test("A full disk refuses a whole batch, and the log continues when there is room")
     func fullDisk() throws {
         let log = try makeLog(fileSystem)
-        fileSystem.setCapacity(bytes: 4096 + 4096 + 1000)
+        // Two segments and the sync mark fit.
+        fileSystem.setCapacity(bytes: 3 * 4096 + 1000)
         try log.append([large(1)])
         try log.append([large(2)])
         let writes = fileSystem.operationCount(of: .write)
@@ -132,7 +133,9 @@ import Testing
 
     @Test("Old records in a reused file are never taken for new ones")
     func recycledRecords() throws {
-        let options = WALOptions(segmentBytes: 4096, retainedBytes: 0)
+        var options = WALOptions(segmentBytes: 4096, retainedBytes: 0)
+        // Old records remain only in the blocks that no append has reached.
+        options.geometry = DiskGeometry(blockBytes: 512)
         let log = try makeLog(fileSystem, options)
         // Each record has 48 bytes, so all segments have records at the same offsets.
         let perSegment: UInt64 = (4096 - 512) / 48
