@@ -17,7 +17,7 @@ class DoctorCase(Case):
     def rules(self, member, *flags):
         """Leaves out the findings that the machine itself can cause."""
         found = {finding["rule"] for finding in self.findings(member, *flags)}
-        return found - {"slow-disk", "disk-space", "frequent-elections"}
+        return found - {"slow-disk", "disk-space", "frequent-elections", "code-not-locked"}
 
     def says(self, member, problem, command, *flags):
         """Waits for a finding and returns its command. In both texts, * stands for any characters."""

@@ -30,6 +30,7 @@ class Image(Case):
         self.start("exec " + self.inside(container["command"], user), ready="ready to serve client requests")
         ports = {port["name"]: port["containerPort"] for port in container.get("ports", [])}
         self.assertEqual(container["startupProbe"]["httpGet"]["path"], "/livez")
+        self.assertEqual(container["securityContext"]["capabilities"]["add"], ["IPC_LOCK"])
         for kind in ["startupProbe", "livenessProbe", "readinessProbe"]:
             probe = container[kind]["httpGet"]
             eventually(run, f"curl -sSf http://{probe['host']}:{ports.get(probe['port'], probe['port'])}{probe['path']}")

@@ -58,7 +58,8 @@ class TwoServers(HostCase):
         printed = shlex.split(self.command(first, invite).splitlines()[-1])
         service = yaml.safe_load(compose.replace("CODE", printed[-1]))["services"]["martlet"]
         options = ["--name", service["container_name"], "--restart", service["restart"], "--user", service["user"],
-                   "--volume", *service["volumes"], "--publish", *service["ports"]]
+                   "--volume", *service["volumes"], "--publish", *service["ports"],
+                   "--ulimit", f"memlock={service['ulimits']['memlock']}"]
         self.assertEqual(printed, ["docker", "run", "--detach", *options, service["image"], *service["command"]])
         self.words = [word.replace("ADDRESS", address(NAMES[2])) for word in service["command"]]
         self.third = Container(self, NAMES[2], service["image"], service["user"])

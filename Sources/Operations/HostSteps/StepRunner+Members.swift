@@ -68,8 +68,8 @@ extension StepRunner {
             "", "On a host with the package:", "martletctl join \(invitation.code)", "",
             "In a container, with that machine's address in place of ADDRESS:",
             "docker run --detach --name martlet --restart unless-stopped --user 65532:65532 --volume "
-                + "martlet:/var/lib/etcd --publish 2379-2380:2379-2380 martlet:\(Release.version) martlet --store-only "
-                + "ADDRESS --join \(invitation.code)",
+                + "martlet:/var/lib/etcd --publish 2379-2380:2379-2380 --ulimit memlock=268435456 "
+                + "martlet:\(Release.version) martlet --store-only ADDRESS --join \(invitation.code)",
         ]
         for line in lines { Line("", line).print() }
     }

@@ -45,6 +45,10 @@ spec:
     - --auto-compaction-retention=5m
     - --watch-progress-notify-interval=5s
     - --feature-gates=InitialCorruptCheck=true
+    # Lets the server lock its code in memory, so that heartbeats do not wait for a busy disk.
+    securityContext:
+      capabilities:
+        add: [IPC_LOCK]
     resources:
       requests:
         cpu: 100m

@@ -11,6 +11,8 @@ package struct MemberReport: Report {
     package var isRecovering = false
     /// True if the entries that this member sends as the leader reach no majority, although its heartbeats do.
     package var isCommitStalled = false
+    /// True if the kernel has refused to lock the server's code in memory.
+    package var isCodeLockRefused = false
     package var start = StartReport()
     package var term = 0
     package var commitIndex = 0
@@ -59,6 +61,7 @@ package struct MemberReport: Report {
         field("leader", &leader)
         field("isRecovering", &isRecovering)
         field("isCommitStalled", &isCommitStalled)
+        field("isCodeLockRefused", &isCodeLockRefused)
         field("start", &start)
         field("term", &term)
         field("commitIndex", &commitIndex)

@@ -67,6 +67,7 @@ package struct Examination {
         checkClocks()
         checkFlags()
         checkAccess()
+        checkCodeLock()
 
         for member in cluster.members {
             guard let report = member.report else { continue }

@@ -24,6 +24,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case diskSpace = "disk-space"
     case diskStalled = "disk-stalled"
     case slowDisk = "slow-disk"
+    case codeNotLocked = "code-not-locked"
     case noCompaction = "no-compaction"
     case leasesPileUp = "leases-pile-up"
     case frequentElections = "frequent-elections"
@@ -128,6 +129,9 @@ package enum Rule: String, CaseIterable, Sendable {
         case .slowDisk:
             "In the last five minutes, more than one sync in a hundred took over 10 ms. The same for commits of "
                 + "the store and 25 ms is only a note. These are etcd's limits."
+        case .codeNotLocked:
+            "A note: a member with peers is not allowed to [lock its code in "
+                + "memory](../operating/disks.md#keep-the-code-in-memory)."
         case .noCompaction:
             "The store was never compacted, or not for an hour, and `--auto-compaction-retention` is off. Its "
                 + "old versions take half the quota, or number at least 10,000 and as many as its keys."

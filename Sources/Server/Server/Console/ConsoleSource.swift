@@ -67,6 +67,7 @@ final class ConsoleSource: MonitoredMember {
         var report = MemberReport()
         report.version = ProductVersion.product
         report.flags = flags
+        report.isCodeLockRefused = CodeLock.isRefused
         report.peerPortGap = peerPortGap?.rawValue ?? ""
         report.time = wallTime
         report.startTime = startTime

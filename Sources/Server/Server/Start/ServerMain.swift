@@ -89,7 +89,7 @@ package enum ServerMain {
         let logger = Logger(label: "martlet") { _ in handler }
         logger.info("starting Martlet", metadata: given.startFields)
         for note in given.notes { logger.warning("\(note)") }
-        lockCode(logger)
+        CodeLock.acquire(logger)
 
         // The lock is held until the process ends. Otherwise a waiting process could take the directory while the
         // member restarts.
@@ -153,15 +153,6 @@ package enum ServerMain {
             isRunning.value.store(false, ordering: .releasing)
             await restartState?.waitUntilStoreIsClosed(logger)
         }
-    }
-
-    /// Keeps the program's code in memory. Without the right to do so, the member runs as any other program does.
-    private static func lockCode(_ logger: Logger) {
-        let code = martlet_lock_code()
-        guard code != 0 else { return }
-        logger.info(
-            "the program is not locked in memory, so a busy disk can delay heartbeats; raise RLIMIT_MEMLOCK",
-            metadata: ["error": "\(String(cString: strerror(code)))"])
     }
 
     private static func finish(

@@ -3,6 +3,10 @@
 spec:
   containers:
   - name: etcd
+    # Lets the server lock its code in memory, so that heartbeats do not wait for a busy disk.
+    securityContext:
+      capabilities:
+        add: [IPC_LOCK]
     startupProbe:
       httpGet:
         path: /livez
