@@ -77,7 +77,8 @@ struct IndexPool: ~Copyable {
     }
 
     private mutating func addPage() {
-        let page = HugePages.allocate(1)
+        // A small index uses only a part of its first page, and a huge page would take all of its memory at once.
+        let page = HugePages.allocate(1, isHuge: !pages.isEmpty)
         pages.append(page)
         unused = UnsafeMutableRawBufferPointer(start: page, count: HugePages.pageBytes)
     }
