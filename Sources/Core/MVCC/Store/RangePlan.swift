@@ -44,9 +44,6 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
         return state.pointee.sliceBytes
     }
 
-    /// True if the prepared slice can be written without the backend.
-    package var isSliceInMemory: Bool { !state.pointee.needsDisk }
-
     /// The records of the prepared slice that are not in memory; nil if there are none.
     package mutating func missingRecords() -> MissingRecords? {
         guard state.pointee.needsDisk else { return nil }

@@ -99,7 +99,7 @@ final class KVService {
         let size = prefixSize + rowBytes + RangeResponseCodec.trailerSize(more: more, count: count)
 
         let isSmall = size <= Self.wholeBytesMax
-        guard isSmall, plan.prepareSlice(maxBytes: size) == rowBytes, plan.isSliceInMemory else {
+        guard isSmall, plan.prepareSlice(maxBytes: size) == rowBytes else {
             if !isSmall { pinned.add(call, revision: plan.queryRevision, length: size) }
             let planBytes = isSorted ? plan.rowCount * Self.sortedRowBytes : 0
             let first = ResponseStep(fields: ResponseBody.header(header), plan: consume plan)
@@ -109,6 +109,8 @@ final class KVService {
             )
             .send()
         }
+
+        if let missing = plan.missingRecords() { return reply(call, plan, isSorted: isSorted, fetching: missing) }
 
         // A small response whose rows are all in memory is written straight into the call's buffer.
         var failure: StoreError?
@@ -123,6 +125,22 @@ final class KVService {
             RangeResponseCodec.writeTrailer(to: &end, more: more, count: count)
         }
         if let failure { reads.failStop.reading(failure) }
+    }
+
+    /// Sends a small response once a reader thread has fetched its records.
+    private func reply(_ call: RPCCall, _ plan: consuming RangePlan, isSorted: Bool, fetching missing: MissingRecords) {
+        // The closure owns the plan, whose pin protects the records until the read has ended or is dropped.
+        var waiting: RangePlan? = consume plan
+
+        reads.fetch(missing, while: { call.isLive }) { [self] result in
+            guard var plan = waiting.take() else { invariantFailed("records arrived twice for one response") }
+            switch result {
+            case .failure(let error): call.fail(RPCStatus(error))
+            case .success(let records):
+                plan.supply(records)
+                reply(call, plan, isSorted: isSorted)
+            }
+        }
     }
 
     /// Plans a range that the call's user may read. Returns nil if another thread must make the plan. `later` then

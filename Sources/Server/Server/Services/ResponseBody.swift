@@ -73,6 +73,8 @@ final class ResponseBody: SlicedBody {
     }
 
     private static let sliceBytes = 64 << 10
+    /// The limit for a slice whose records a reader thread fetches.
+    private static let fetchedSliceBytesMax = 256 << 10
 
     private let call: RPCCall
     private let reads: LoopReads
@@ -259,7 +261,9 @@ final class ResponseBody: SlicedBody {
     /// Asks a reader thread for records. The result never arrives before this function has returned.
     private func fetch(_ missing: MissingRecords) {
         // Each slice from the disk costs two wake-ups, so later slices are not cut to the room that happens to be left.
-        sliceBytesMin = Self.sliceBytes
+        // They grow with the part that has been sent, so that a client that reads nothing holds little memory.
+        let sentBytes = length - bytesLeft
+        sliceBytesMin = min(max(sentBytes / 2, Self.sliceBytes), Self.fetchedSliceBytesMax)
 
         reads.fetch(missing, while: { [self] in !isCancelled && call.isLive }) { [self] result in
             switch result {
