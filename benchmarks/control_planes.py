@@ -121,6 +121,10 @@ class Store:
     def cpu_seconds(self) -> float:
         return sum(member.cpu_seconds() for member in self.members)
 
+    def resident_bytes(self) -> int:
+        """Shared code counts for each member, as it does when each has a machine of its own."""
+        return sum(member.resident_bytes() for member in self.members)
+
     def written_bytes(self) -> int:
         return sum(disk.written_bytes() for disk in self.disks)
 

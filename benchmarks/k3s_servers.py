@@ -157,7 +157,7 @@ class K3sServer:
         size = ""
         if self.volatile:
             files = int(run("du", "--summarize", "--block-size=1", self.memory).split()[0])
-            size = f"{(files + self.volatile.anonymous_bytes()) / 1e6:.1f}"
+            size = f"{(files + self.volatile.resident_bytes()) / 1e6:.1f}"
         gigabytes = ", ".join(f"{card / elapsed * 86400 / 1e9:.3f}" for card in sorted(cards, reverse=True))
         snapshots = [file.stat().st_size for disk in self.plane.store.disks
                      for file in disk.folder.glob("backups/*.snapshot.age")]

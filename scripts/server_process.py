@@ -72,5 +72,6 @@ class ServerProcess(subprocess.Popen[bytes]):
         # The clock that clock_getcpuclockid(3) returns on Linux.
         return time.clock_gettime(~self.pid << 3 | 2)
 
-    def anonymous_bytes(self) -> int:
-        return 1024 * int(Path(f"/proc/{self.pid}/status").read_text().split("RssAnon:")[1].split()[0])
+    def resident_bytes(self) -> int:
+        """All memory of the process: its heap, its code and libraries, and the mapped pages of its store."""
+        return 1024 * int(Path(f"/proc/{self.pid}/status").read_text().split("VmRSS:")[1].split()[0])
