@@ -1,6 +1,7 @@
 import Glibc
 import MartletEtcdFormats
 package import MartletIOInterfaces
+import MartletLMDBStore
 package import MartletMemberCore
 import MartletPrimitives
 import MartletSystemIO
@@ -89,7 +90,20 @@ package struct DataDirectory {
         }
 
         try clearEarlierPaths()
+        LMDBRewrite.removeLeftover(of: layout.store)
         return done + (try noteUnusedLog())
+    }
+
+    /// Rewrites the store of a stopped member, which erases the remains of compacted values.
+    package func rewriteStore() throws {
+        guard try placesToRead().store == layout.store else {
+            throw TransferError("\(layout.directory) has the layout of an earlier version: start the member once")
+        }
+
+        // A missing lock file is not created, because a file of root would lock the service out.
+        let held: AnyObject = try files.isReachable(layout.lock) ? lock() : AdvisoryLock(layout.snap)
+        defer { withExtendedLifetime(held) {} }
+        try LMDBRewrite.run(path: layout.store)
     }
 
     /// The paths of the store and the log, in this layout or in the earlier one, for a tool that changes nothing.

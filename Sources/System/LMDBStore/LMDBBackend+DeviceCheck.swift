@@ -72,7 +72,7 @@ extension LMDBBackend {
     }
 
     /// Checks all pages, meta entries and records of the newest commit. Nothing may be written meanwhile.
-    private func verifyCached() throws(StoreError) {
+    func verifyCached() throws(StoreError) {
         _ = try PageGuard(path: path, defers: false)
         let reader = try makeReader()
         try reader.begin()

@@ -208,7 +208,7 @@ extension LMDBBackend {
     // MARK: Empty commits
 
     /// Commits one entry unchanged. All pages that were freed before are then one commit older.
-    private func commitNothing() throws(StoreError) {
+    func commitNothing() throws(StoreError) {
         do throws(StoreError) { try rewriteFormat() } catch {
             if error != .noSpace { isPoisoned.store(true, ordering: .releasing) }
             throw error

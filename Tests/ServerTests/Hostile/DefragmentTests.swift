@@ -43,6 +43,34 @@ extension ServerTests {
             }
         }
 
+        @Test("only a stop after a defragment rewrites the store, and the tool rewrites only that of a stopped member")
+        func rewrite() async throws {
+            try await withServer(.martlet) { server in
+                let tool = [try Binaries.martlet() + "ctl", "defrag", "--data-dir", server.folder.path("data")]
+                let store = server.folder.path("data/member/snap/db")
+                func inode() -> UInt {
+                    var about = stat()
+                    return stat(store, &about) == 0 ? about.st_ino : 0
+                }
+
+                let original = inode()
+                #expect(try await Shell.run(tool).exitStatus == 0)
+                _ = await server.terminate()
+                #expect(inode() == original)
+                #expect(try await Shell.run(tool).exitStatus == 0)
+                #expect(inode() != original)
+
+                try await server.start()
+                let client = try server.client()
+                _ = try await client.defragment()
+                await client.close()
+                _ = await server.terminate()
+                // On a busy machine the stop may give up the rewrite, and then says so.
+                try await server.waitForLog("the store's file", "compacted values")
+                try await server.start()
+            }
+        }
+
         @Test("kill -9 during a defragment loses no data")
         func kill() async throws {
             let server = try TestServer(.martlet)

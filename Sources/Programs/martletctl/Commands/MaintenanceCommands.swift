@@ -69,7 +69,7 @@ struct DefragCommand: AsyncParsableCommand {
     var cluster = false
 
     @Option(
-        help: "A stopped member's directory. Nothing is done, because a member returns free space by itself.",
+        help: "A stopped member's directory. Its store is rewritten, which erases compacted values.",
         completion: .directory)
     var dataDir = ""
 
@@ -87,7 +87,7 @@ struct DefragCommand: AsyncParsableCommand {
                 return Output.error(
                     "\(dataDir) contains etcd's files: Martlet leaves their free pages out when it converts them")
             }
-            return Output.error("\(dataDir) needs no defragmentation")
+            return rewriteStore()
         }
 
         if ToolName.current == .etcdutl { throw CommandError.failure("required flag(s) \"data-dir\" not set") }
@@ -104,6 +104,16 @@ struct DefragCommand: AsyncParsableCommand {
             }
         }
         if hasFailed { throw CommandError.failure("") }
+    }
+
+    /// A failure is only a warning. Scripts rely on the exit code 0 beside a running member and on a full disk.
+    private func rewriteStore() {
+        do {
+            try DataDirectory(dataDir, logDirectory: "").rewriteStore()
+            Output.error("Rewrote the store in \(dataDir) without compacted values")
+        } catch {
+            Output.error("Warning: the store was not rewritten, and may still contain compacted values: \(error)")
+        }
     }
 
     /// Shows progress by the size of the store file. Martlet's file shrinks during the call; etcd's only at the end.

@@ -165,6 +165,14 @@ package final class RunningMember: Sendable {
 
         await listeners.finish()
         try? await listeners.ports.group.shutdownGracefully()
+
+        // The metrics cover the whole life of the process, including earlier runs of the member.
+        let wasDefragmented = context.metrics.defragmentDuration.bucketCounts.contains { $0 > 0 }
+        let keepsLockUntilExit = beforeExit && lock == nil
+        if wasDefragmented, keepsLockUntilExit {
+            FinalRewrite.run(store: context.configuration.layout.store, logger: context.logger)
+        }
+
         lock?.release()
         context.logger.info("stopped")
     }
