@@ -112,7 +112,7 @@ package enum BackupDirectories {
     }
 
     /// Nil unless the path lies below the mount point of a disk that is missing.
-    private static func problemOfMount(at path: String) -> String? {
+    package static func problemOfMount(at path: String) -> String? {
         let parent = parentDirectory(of: path)
         let real = HostFiles.resolved(HostFiles.resolved(parent) + path.dropFirst(parent.count))
         let known = OwnHost().record.flatMap { $0.backupLocation == path ? $0.backupMount : nil } ?? ""

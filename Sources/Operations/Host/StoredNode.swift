@@ -28,7 +28,7 @@ package struct StoredNode {
         isDown = conditions.contains { $0.type == "Ready" && $0.status != "True" }
     }
 
-    private static func fields(_ wanted: Int, in messages: [ArraySlice<UInt8>]) -> [ArraySlice<UInt8>] {
+    static func fields(_ wanted: Int, in messages: [ArraySlice<UInt8>]) -> [ArraySlice<UInt8>] {
         var found: [ArraySlice<UInt8>] = []
         for message in messages {
             _ = ProtobufFields.forEach(in: message) { number, field in

@@ -30,6 +30,9 @@ package struct ChainID: Hashable, Comparable, Sendable, CustomStringConvertible 
 
 /// The state after an entry.
 package struct BackupMoment: Equatable, Sendable, CustomStringConvertible {
+    /// The time of data that cannot be dated. Like that of a clock that was never set, it orders nothing.
+    package static let unknownSeconds = 0
+
     package var entry: EntryID
     /// 0 if it is unknown.
     package var revision: Int64
@@ -43,13 +46,17 @@ package struct BackupMoment: Equatable, Sendable, CustomStringConvertible {
     }
 
     package var index: LogIndex { entry.index }
+    package var hasTime: Bool { seconds != Self.unknownSeconds }
 
     /// The order inside a history. The time only tells copies of one state apart.
     package static func precedes(_ a: BackupMoment, _ b: BackupMoment) -> Bool {
         (a.index, a.seconds) < (b.index, b.seconds)
     }
 
-    package var description: String { (revision > 0 ? "revision \(revision) of " : "") + UTCTime.text(seconds) }
+    package var description: String {
+        let time = hasTime ? UTCTime.text(seconds) : "an unknown time"
+        return revision > 0 ? "revision \(revision) of \(time)" : time
+    }
 }
 
 /// The name of a file at a backup location. It says all that the server must know, because the server cannot decrypt.

@@ -48,12 +48,13 @@ struct BackupListCommand: ParsableCommand {
         let spans = chains.flatMap { chain in chain.spans.map { (chain: chain, span: $0) } }
 
         func revision(_ moment: BackupMoment) -> String { moment.revision > 0 ? "\(moment.revision)" : "-" }
+        func time(_ moment: BackupMoment) -> String { moment.hasTime ? UTCTime.text(moment.seconds) : "-" }
         var table = TableWriter(headings: [
             "CHAIN OR FILE", "FROM", "TO", "FROM REVISION", "TO REVISION", "SNAPSHOTS", "PIECES", "HISTORY",
         ])
         for (chain, span) in spans {
             table.append([
-                chain.id?.description ?? chain.title, UTCTime.text(span.start.seconds), UTCTime.text(span.end.seconds),
+                chain.id?.description ?? chain.title, time(span.start), time(span.end),
                 revision(span.start), revision(span.end), "\(span.snapshots.count)", "\(span.incrementalFileCount)",
                 chain.history?.hex(width: 16) ?? "-",
             ])

@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import MartletBackups
 import MartletDataTransfer
+import MartletHost
 import MartletIOInterfaces
 import MartletPrimitives
 import MartletSnapshots
@@ -19,7 +20,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
             limits of --keep, --keep-daily and --keep-weekly.
             """)
 
-    @Argument(help: "The directory for the snapshots.", completion: .directory)
+    @Argument(help: "The directory for the snapshots. It is created if it is missing.", completion: .directory)
     var directory: String
 
     @Option(help: "The number of most recent snapshots to keep.")
@@ -53,6 +54,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         settings.address = directory
         guard !settings.isURL else { throw CommandError.badArguments("backup save needs a directory") }
         settings.sparedDirectories = spare.map { [$0] } ?? []
+        try createDirectory()
         let location = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
 
         let lock = try await lockDirectory()
@@ -71,6 +73,21 @@ struct BackupSaveCommand: AsyncParsableCommand {
                 throw CommandError.failure("\(full). Free some space, or lower --keep, --keep-daily or --keep-weekly")
             }
         }
+    }
+
+    private func createDirectory() throws {
+        guard !HostFiles.exists(directory) else { return }
+        if directory.hasPrefix("/"), let problem = BackupDirectories.problemOfMount(at: directory) {
+            throw CommandError.failure(problem)
+        }
+        try failingCommand { try SystemFileSystem().createDirectoryAndParents(directory) }
+    }
+
+    /// The time of a stopped member's data, which may be months old. A failure to find it must not stop a rescue.
+    private func secondsOfStoppedData() -> Int {
+        let snapshot = try? SavedSnapshot(path: "\(directory)/\(TimerSnapshot.uncheckedName)", checksHash: true)
+        let seconds = try? snapshot?.withStore(in: nil) { try $0.lastRenewalSeconds() }
+        return seconds ?? BackupMoment.unknownSeconds
     }
 
     private func receive(into snapshot: TimerSnapshot) async throws {
@@ -108,14 +125,16 @@ struct BackupSaveCommand: AsyncParsableCommand {
         let identity = try checked(SnapshotIdentity(of: TimerSnapshot.uncheckedName, at: location))
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
+        let seconds = dataDir == nil ? now.tv_sec : secondsOfStoppedData()
         let name = BackupName(
-            history: identity.history, end: identity.header.moment(at: now.tv_sec),
+            history: identity.history, end: identity.header.moment(at: seconds),
             milliseconds: now.tv_nsec / 1_000_000)
 
         let files = SystemFileSystem()
         try files.rename("\(directory)/\(TimerSnapshot.uncheckedName)", to: "\(directory)/\(name.text)")
         try? files.syncDirectory(directory)
         Output.write(text: "Snapshot saved at \(directory)/\(name.text)\n")
+        if dataDir != nil { Output.error("The member's data ends at \(name.end)") }
 
         try prune(location, newest: name, identity)
     }
