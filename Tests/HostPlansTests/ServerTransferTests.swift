@@ -136,7 +136,7 @@ import Testing
         let plan = try restore(on: host)
         #expect(plan.summary.contains { $0.topic == "warning" && $0.text.hasSuffix(": app.yaml, later.yaml") })
         let after = try run(plan, on: host)
-        #expect(after.found.files[.k3sShared] == nil)
+        #expect(after.found.k3s.inheritedShared.entries == ["service-cidr": "10.96.0.0/16"])
         #expect(after.installed.keys.allSatisfy { $0.hasPrefix("/etc/martlet/servers/") })
     }
 

@@ -24,7 +24,7 @@ import Testing
         try host().checkHandMadeSettings()
     }
 
-    @Test func theDropInOfAPackagedHostIsUnchanged() throws {
+    @Test func theDropInOfAPackagedHostNamesThePackagesBinary() throws {
         try root.install()
 
         let text = HostFile.k3sDropInText(martletctl: try host().installation.martletctl)

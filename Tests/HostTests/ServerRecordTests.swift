@@ -61,6 +61,36 @@ import Testing
         #expect(check.findings.last?.problem.contains("10.96.0.0/16 here, and 10.43.0.0/16 on another") == true)
     }
 
+    @Test func theDoctorNamesTheValueThatTheInstallerHasDropped() throws {
+        try root.install(k3sFlags: "--secrets-encryption --cluster-cidr 10.244.0.0/16")
+        try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
+        let saved = try record()
+        func findings(_ flags: String) throws -> [Finding] {
+            try root.install(k3sFlags: flags)
+            return ServerCheck(host: try HostInspector.files(root: root.path), records: [saved]).findings
+        }
+
+        #expect(try findings("--secrets-encryption --cluster-cidr 10.244.0.0/16 --disable traefik").isEmpty)
+        #expect(try findings("--cluster-cidr 10.244.0.0/16").map(\.severity) == [.critical])
+        let network = try #require(try findings("--secrets-encryption").first)
+        #expect(network.severity == .warning && network.problem.contains("cluster-cidr was 10.244.0.0/16"))
+    }
+
+    @Test func keysFromSeveralFilesAreCombined() throws {
+        var secrets = EncryptedSecrets()
+        let files = ["new", "unused", "old"].map { name in
+            let providers = "[{secretbox: {keys: [{name: \(name), secret: YQ==}]}}, {identity: {}}]"
+            return ServerRecord.File(
+                .policy, "/" + name, Array("resources: [{resources: [secrets], providers: \(providers)}]".utf8))
+        }
+        for name in ["new", "old"] { secrets.add(Array("k8s:enc:secretbox:v1:\(name):text".utf8)) }
+
+        let combined = try #require(secrets.keys(among: files).file)
+        let text = String(decoding: combined.content ?? [], as: UTF8.self)
+        #expect(secrets.keys(among: [combined]).keys == .inFile(path: "/new"))
+        #expect(text.contains("{'identity': {}}") && !text.contains("unused"))
+    }
+
     @Test func serversWithOppositeTimersGetTheSameAdvice() throws {
         try root.install(k3sFlags: "--token secret")
         try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)

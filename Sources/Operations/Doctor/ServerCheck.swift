@@ -6,7 +6,9 @@ import MartletHostPlans
 
 /// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
 struct ServerCheck {
-    static let rules: [Rule] = [.recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete]
+    static let rules: [Rule] = [
+        .recoveryFileStale, .electionTimers, .k3sSettingsChanged, .k3sSettingsDiffer, .serverRecordIncomplete,
+    ]
 
     let host: HostFacts
     /// The authentic records of the present members.
@@ -26,7 +28,7 @@ struct ServerCheck {
         }
     }
 
-    var findings: [Finding] { [token, timers, contradiction, gap].compactMap { $0 } }
+    var findings: [Finding] { [token, change, timers, contradiction, gap].compactMap { $0 } }
 
     private var token: Finding? {
         guard !hasSavedToken else { return nil }
@@ -35,6 +37,31 @@ struct ServerCheck {
             why: "On a new machine, k3s cannot read a restored store without that token.",
             remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
             command: "martletctl setup")
+    }
+
+    /// This rule reads k3s' current settings, so it also fires before k3s restarts, and if k3s fails to start.
+    private var change: Finding? {
+        guard host.k3s.program != nil, host.isK3sAttached,
+            let own = records.first(where: { $0.name == host.memberName })
+        else { return nil }
+
+        let current = SharedSettings(host.k3s.recordedSettings)
+        let oldValues = own.oldValues(lackedBy: current)
+        guard !oldValues.isEmpty else { return nil }
+
+        let changes = current.describeChanges(from: oldValues).joined(separator: "; ")
+        let lostEncryption = oldValues.keys.contains(where: SharedSettings.encryptionKeys.contains)
+        let harm =
+            lostEncryption
+            ? "k3s cannot read the Secrets that it has encrypted."
+            : "The existing Services, Nodes and pods still use the old network."
+        return Finding(
+            lostEncryption ? .critical : .warning, .k3sSettingsChanged,
+            "Settings of k3s that its data depends on have changed: \(changes).",
+            why: harm + " k3s' installer drops every flag that you do not give it again.",
+            remedy: "Set the old values again, preferably in \(host.k3s.settingsFile), and restart k3s. Only if the "
+                + "change is deliberate, accept it:",
+            command: "martletctl accept-k3s-settings")
     }
 
     /// This rule compares the saved server settings, so it is quiet until k3s has run on this server and on another.

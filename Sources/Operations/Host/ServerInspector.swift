@@ -31,6 +31,11 @@ package enum ServerInspector {
             }
             record.release = try known ?? K3sInspector.release(of: root + program)
         }
+        if record.release.isEmpty, let earlier {
+            // The binary is being replaced, or does not run. The next release must be compared with the last known one.
+            record.release = earlier.release
+            record.programStamp = earlier.programStamp
+        }
 
         var collector = Collector(record: record)
         let named = NamedFiles(of: host, root: root).files
@@ -46,6 +51,15 @@ package enum ServerInspector {
         for file in named where file.role == .machine { collector.add(file) }
         for path in host.k3s.manifests where !path.hasSuffix(".skip") { add(manifest: path) }
         return collector.record
+    }
+
+    /// The time at which k3s' binary, or the symlink to it, was put in place. A download may set the modification time
+    /// to that of the release, so this is the time of the last status change.
+    static func installedSeconds(of k3s: K3sFacts) -> Int? {
+        var file = stat()
+        var link = stat()
+        guard let program = k3s.program, stat(program, &file) == 0, lstat(program, &link) == 0 else { return nil }
+        return max(file.st_ctim.tv_sec, link.st_ctim.tv_sec)
     }
 
     /// The user's own files in a directory of manifests, by their paths from there.

@@ -12,6 +12,15 @@ import MartletToolSupport
 /// 32-byte MAC followed by the record, encrypted for the backup key. The MAC covers the store's key and the ciphertext,
 /// and computing it needs the private backup key.
 package enum ServerRecords {
+    /// The reason for renewing a record.
+    package enum Occasion: Sendable {
+        case routine
+        /// k3s is about to start, so a new release has written nothing yet.
+        case beforeStart
+        /// The user has accepted the changed settings.
+        case acceptance
+    }
+
     private static let purpose = "martlet server record 1"
     private static let tagBytes = 32
 
@@ -63,7 +72,7 @@ package enum ServerRecords {
     ///
     /// - Returns: The record that a new server should follow.
     @discardableResult
-    package static func renew(on host: HostFacts) async throws -> ServerRecord? {
+    package static func renew(on host: HostFacts, occasion: Occasion = .routine) async throws -> ServerRecord? {
         try await StoreConnector.withClient { client in
             let stored = try await read(through: client, with: host.allKeys)
 
@@ -77,12 +86,31 @@ package enum ServerRecords {
 
             let list = try await client.memberList()
             let own = key(of: list.header.memberID)
-            let value = try await client.entry(own).map { Array($0.value) }
-            let earlier = value.flatMap { open($0, at: own, with: [secret]) }
-            let record = try ServerInspector.record(of: host, after: earlier)
-            if record != earlier { try await client.set(own, to: try seal(record, at: own, with: secret)) }
-
             let current = list.members.map { key(of: $0.id) }
+
+            // A restore may give the member a new ID. Its record then continues that of a former member.
+            let former = stored.filter { !current.contains($0.key) }.compactMap(\.record)
+            let earlier =
+                stored.first { $0.key == own }?.record ?? ServerRecord.choose(from: former, for: host.memberName)
+            var record = try ServerInspector.record(of: host, after: earlier)
+            if occasion == .beforeStart, record.release == earlier?.release { return earlier }
+
+            var request = Etcdserverpb_RangeRequest()
+            request.key = Data(own.utf8)
+            let response = try await client.range(request)
+            if let earlier {
+                record.keepOldValues(of: earlier)
+                record.noteUpgrade(
+                    since: earlier, beside: stored.filter { $0.key != own }.compactMap(\.record),
+                    revision: response.header.revision,
+                    installedSeconds: occasion == .beforeStart ? nil : ServerInspector.installedSeconds(of: host.k3s))
+            }
+            if occasion == .acceptance { record.oldValues = [:] }
+
+            // A record that an earlier backup key has sealed is written again, even if it is unchanged.
+            let sealed = response.kvs.first.flatMap { open(Array($0.value), at: own, with: [secret]) }
+            if record != sealed { try await client.set(own, to: try seal(record, at: own, with: secret)) }
+
             for (key, _) in stored where !current.contains(key) { try await client.remove(key) }
             return record
         }

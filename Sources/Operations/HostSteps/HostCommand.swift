@@ -136,6 +136,7 @@ package struct HostCommand {
         if canRestore, host.record != nil {
             // The other members may run during a rehearsal, so this is the one check of `restore` that is skipped.
             try addFacts(for: backup, to: &host)
+            for line in backup.warningsAboutK3s(request, on: host) { line.print() }
             do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
                 throw CommandError.failure("the backup is intact, but `martletctl restore` would refuse here: \(error)")
             }

@@ -89,11 +89,25 @@ extension StepRunner {
             try restore.run(progress: { _, _, _ in }, warn: { Output.error("Warning: \($0)") })
         }
 
+        if let file = order.keyFile { try replaceKeyFile(by: file) }
+
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
-        Line("store", outcome.report).print()
+        if !outcome.report.isEmpty { Line("store", outcome.report).print() }
         if !outcome.keptDirectories.isEmpty {
             Line("store", "The old data is in \(outcome.keptDirectories.joined(separator: " and "))").print()
         }
+    }
+
+    /// Writes the keys of the restored Secrets. The current file is kept, because the replaced data needs it.
+    private func replaceKeyFile(by file: ServerRecord.File) throws {
+        guard let content = file.content else { return }
+
+        if let current = try HostFiles.bytes(file.path), current != content {
+            let copy = file.path + ".before-restore-" + ServerRecord.File(.policy, file.path, current).checksum
+            try HostFiles.write(current, to: copy, isSecret: true)
+            Line("Secrets", "the replaced keys are in \(copy)").print()
+        }
+        try HostFiles.write(content, to: HostFiles.resolved(file.path), isSecret: true)
     }
 
     /// Runs `body`, and then reinstalls the signal handlers. A restore sets its own, and leaves these signals ignored.

@@ -16,16 +16,18 @@ import MartletTransportSecurity
 /// Restores backups into a scratch directory, to see what they hold. It changes no backup.
 package struct BackupInspector {
     /// `/tmp` may be small, or in memory.
-    private static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
+    static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
     private static let counted = [
         ("namespaces", "namespaces"), ("minions", "nodes"), ("pods", "pods"), ("secrets", "Secrets"),
     ]
 
     private var locationSettings = LocationSettings()
-    private let identities: [AgeIdentity]
+    private let keys: [RecoveryFile.Key]
+    let identities: [AgeIdentity]
 
     /// - Parameter settings: The service's, which name the location.
     package init(_ settings: Settings, keys: [RecoveryFile.Key]) {
+        self.keys = keys
         identities = keys.compactMap { AgeIdentity(text: $0.secret) }
 
         locationSettings.address = settings[Settings.location] ?? ""
@@ -64,7 +66,7 @@ package struct BackupInspector {
     {
         var restore = SnapshotRestore(source: locationSettings, dataDirectory: directory)
         restore.target = try Self.target(of: choice)
-        restore.history = choice.history
+        restore.history = Self.isFile(choice.location) ? nil : choice.history
         restore.chain = choice.chain
         restore.identities = identities
         restore.replaces = true
@@ -95,7 +97,6 @@ package struct BackupInspector {
                 "no backup location is configured on this host. As root, give the location and the recovery file: "
                     + "martletctl restore LOCATION --key FILE")
         }
-        try checkNoSnapshotOfK3s(at: location, for: host.k3s)
         backup.choice.location = location
 
         var settings = backup.settings
@@ -111,53 +112,89 @@ package struct BackupInspector {
             settings[name] = scratch.path(name)
         }
 
-        let archive = try BackupInspector(settings, keys: files.flatMap(\.keys)).archive(
-            history: request.history, chain: request.chain)
+        let inspector = BackupInspector(settings, keys: files.flatMap(\.keys))
+        if isFile(location) {
+            let saved = try inspector.readFile(request, on: host, into: &backup)
+            saved.describe(in: &backup, later: [], files: files, on: host)
+        } else {
+            if request.location != nil { try checkNoLooseFiles(in: location) }
+            try inspector.readLocation(request, files: files, on: host, into: &backup)
+        }
+
+        let usual = [present, request.key?.settings[Settings.location]].compactMap { $0 }.distinct
+        backup.newerData = usual.filter { $0 != location }.flatMap { inspector.newerData(than: backup, at: $0) }
+        return backup
+    }
+
+    private func newerData(than backup: BackupFacts, at location: String) -> [Line] {
+        // A new machine cannot have the backups that were on the old machine's own disk.
+        let isLost = location == HostPath.localBackups && HostFiles.names(in: location).isEmpty
+        guard !isLost, let history = UInt64(backup.history, radix: 16) else { return [] }
+
+        var settings = locationSettings
+        settings.address = location
+        return NewerBackups(
+            settings: settings, identities: identities, history: history, revision: backup.newestRevision
+        )
+        .lines()
+    }
+
+    private func readLocation(
+        _ request: RestoreRequest, files: [RecoveryFile], on host: HostFacts, into backup: inout BackupFacts
+    ) throws {
+        let archive = try archive(history: request.history, chain: request.chain)
         if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
         }
 
-        let keys = files.flatMap(\.keys)
-        let split = textOfSplit(reading: location, writtenTo: backup.settings[Settings.location] ?? location)
-        let saved: SavedServer
-        do { saved = try read(archive, request, keys: keys, into: &backup) } catch let error as TransferError {
+        let origin = backup.settings[Settings.location] ?? backup.location
+        let split = Self.textOfSplit(reading: backup.location, writtenTo: origin)
+        var saved: SavedServer
+        do {
+            saved = try read(archive, request, into: &backup)
+            if request.isBeforeUpgrade {
+                saved = try readBeforeUpgrade(request, newest: saved, on: host, into: &backup)
+            }
+        } catch let error as TransferError {
             guard let split, host.store?.others.isEmpty != true else { throw error }
             throw CommandError.failure("\(error)\nIn a cluster, \(split). Try the same command on the other hosts")
         }
-        if let split, backup.members.count > 1 || host.store?.others.isEmpty == false {
+
+        let hadOthers = backup.members.count > 1 || host.store?.others.isEmpty == false
+        if let split, hadOthers, backup.source == .members {
             backup.warnings.append("\(split). The other hosts may have later writes")
         }
 
         saved.describe(in: &backup, later: [], files: files, on: host)
         let isWhole = backup.k3sToken != nil && backup.server != nil && !backup.secrets.isMissing
-        guard backup.hasK3sData, !isWhole, backup.revision < backup.newestRevision else { return backup }
+        guard backup.hasK3sData, !isWhole, backup.revision < backup.newestRevision else { return }
 
         // The chosen state lacks the token, the server settings or the Secrets' keys. The newest state may contain
         // them.
-        let later = try? BackupInspector(settings, keys: keys).archive(history: backup.choice.history)
+        let later = try? self.archive(history: backup.choice.history)
             .withState(at: .newest, warn: { _ in }) { state, _, _ in
-                try state.withStore(in: scratchParent) { try SavedServer.records(in: $0, keys: keys) }
+                try state.withStore(in: Self.scratchParent) { try SavedServer.records(in: $0, keys: keys) }
             }
         saved.describe(in: &backup, later: later ?? [], files: files, on: host)
-        return backup
     }
 
-    /// Throws if the location contains only k3s' own etcd snapshots. Operators whose etcd is in trouble try to restore
-    /// those, but they contain neither the server's settings nor its token.
-    private static func checkNoSnapshotOfK3s(at location: String, for k3s: K3sFacts) throws {
-        guard location.hasPrefix("/") else { return }
-
-        let isFile = HostFiles.exists(location) && !HostFiles.exists(location + "/.")
-        let names = isFile ? [String(location.split(separator: "/").last ?? "")] : HostFiles.names(in: location)
-        let prefixes = ["etcd-snapshot-", "on-demand-", "etcd-before-leave"]
-        guard !names.isEmpty, names.allSatisfy({ prefixes.contains(where: $0.hasPrefix) }) else { return }
-
-        let file = isFile ? Settings.shellWord(location) : "FILE"
-        throw CommandError.failure(
-            "\(location) is not a Martlet backup, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
-                + "cluster:\n  systemctl stop k3s; \(k3s.clusterReset) --cluster-reset-restore-path=\(file)\n"
-                + "  systemctl start k3s; martletctl setup\nThe details are in "
-                + InstallationInspector.manual.etcdTrouble)
+    /// Replaces the facts of the newest state by those of the last moment before the latest upgrade of k3s.
+    private func readBeforeUpgrade(
+        _ request: RestoreRequest, newest server: SavedServer, on host: HostFacts, into backup: inout BackupFacts
+    ) throws -> SavedServer {
+        let newest = backup
+        let earlier = try Self.requestBeforeUpgrade(request, newest: newest, records: server.records, on: host)
+        do {
+            let saved = try read(try archive(history: earlier.history, chain: earlier.chain), earlier, into: &backup)
+            // The history was chosen for the newest state, so the doubts about that choice still apply.
+            backup.warnings = (newest.warnings + backup.warnings).distinct
+            backup.hasSeveralHistories = backup.hasSeveralHistories || newest.hasSeveralHistories
+            return saved
+        } catch let error as TransferError {
+            throw TransferError(
+                "the moment before the upgrade of k3s cannot be restored: \(error)\nIf the cluster was restored since "
+                    + "the upgrade, choose the earlier history with --history. `martletctl backup list` shows it")
+        }
     }
 
     /// A note that each member wrote its backups to its own disk; nil if they had a common location. A local copy of a
@@ -167,28 +204,44 @@ package struct BackupInspector {
         return isLocal || origin == HostPath.localBackups ? HostPlan.textOfSplitBackups(in: origin) : nil
     }
 
-    private static func read(
-        _ archive: BackupArchive, _ request: RestoreRequest, keys: [RecoveryFile.Key], into backup: inout BackupFacts
-    ) throws -> SavedServer {
+    /// The revision of a store, with the time that its data shows.
+    static func moment(of store: Store) throws -> BackupMoment {
+        BackupMoment(
+            revision: store.currentRevision, seconds: try store.lastRenewalSeconds() ?? BackupMoment.unknownSeconds)
+    }
+
+    func read(_ store: Store, into backup: inout BackupFacts) throws -> SavedServer {
+        backup.revision = store.currentRevision
+        backup.members = try store.metaEntries(prefix: MetaKeys.memberPrefix).map {
+            StoreFacts.Member(try MemberCodec.decode($0.value))
+        }
+
+        let counts = Self.counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
+        let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
+        backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
+        backup.cluster = try store.cluster()
+        return try SavedServer(store, keys: keys)
+    }
+
+    private func read(_ archive: BackupArchive, _ request: RestoreRequest, into backup: inout BackupFacts) throws
+        -> SavedServer
+    {
         var server = SavedServer()
         if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
-        let target = try target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
+        let target = try Self.target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
 
         var doubts: [RestoreWarning] = []
         try archive.withState(at: target, doubt: { doubts.append($0) }) { saved, moment, title in
             backup.moment = moment.description
-            backup.history = archive.chains.first { $0.title == title }?.history?.hex(width: 16) ?? ""
-            try saved.withStore(in: scratchParent) { store in
-                backup.revision = store.currentRevision
-                backup.members = try store.metaEntries(prefix: MetaKeys.memberPrefix).map {
-                    StoreFacts.Member(try MemberCodec.decode($0.value))
-                }
+            let chain = archive.chains.first { $0.title == title }
+            backup.history = chain?.history?.hex(width: 16) ?? ""
+            backup.source = chain?.snapshots.first?.isOfTimer == true ? .savedSnapshots : .members
 
-                let counts = counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
-                let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
-                backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
-                backup.cluster = try store.cluster()
-                server = try SavedServer(store, keys: keys)
+            try saved.withStore(in: Self.scratchParent) { store in
+                server = try read(store, into: &backup)
+                // Version 0.7.0 names the snapshot of a stopped member after the time at which it was saved.
+                let isOfStoppedMember = saved.image.memberID == .none
+                if isOfStoppedMember { backup.moment = try Self.moment(of: store).description }
             }
         }
 

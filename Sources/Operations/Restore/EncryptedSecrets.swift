@@ -19,8 +19,8 @@ struct EncryptedSecrets {
     private static let k3sNames = ["aescbckey", "secretboxkey"]
     private static let blockBytes = 16
 
-    /// For each key, the first two blocks of one ciphertext.
-    private var samples: [Key: [UInt8]] = [:]
+    /// For each name of a key, the first two blocks of each ciphertext. A replaced key may have kept its name.
+    private var samples: [Key: [[UInt8]]] = [:]
 
     init() {}
 
@@ -33,39 +33,77 @@ struct EncryptedSecrets {
 
         let key = Key(
             provider: String(decoding: parts[2], as: UTF8.self), name: String(decoding: parts[4], as: UTF8.self))
-        samples[key] = Array(parts[5].prefix(2 * Self.blockBytes))
+        samples[key, default: []].append(Array(parts[5].prefix(2 * Self.blockBytes)))
     }
 
-    /// Says where the keys are, and returns the first of the API server's files that has them all.
+    /// Says where the keys are, and returns the first of the API server's files that has them all. If the keys
+    /// are spread over several files, it returns their combination.
     func keys(among files: [ServerRecord.File]) -> (keys: SecretKeys, file: ServerRecord.File?) {
         guard !samples.isEmpty else { return (.notEncrypted, nil) }
         let local = samples.filter { $0.key.provider != "kms" }
         guard local.count == samples.count else { return (.inService, nil) }
 
-        var lacking = Array(local.keys)
+        var lacking = local
+        var needed: [ServerRecord.File] = []
         for file in files {
-            let secrets = Self.secrets(in: file.content ?? [])
-            let undecryptable = local.filter { key, sample in
-                !secrets.contains { $0.key == key && Self.opens(sample, $0) }
-            }
-            if undecryptable.isEmpty { return (.inFile(path: file.path), file) }
-            if undecryptable.count < lacking.count { lacking = Array(undecryptable.keys) }
+            if Self.undecryptable(local, with: file).isEmpty { return (.inFile(path: file.path), file) }
+
+            let rest = Self.undecryptable(lacking, with: file)
+            if rest != lacking { needed.append(file) }
+            lacking = rest
         }
+        if lacking.isEmpty, let file = Self.combine(needed) { return (.inFile(path: file.path), file) }
 
         if local.keys.allSatisfy({ Self.k3sNames.contains(where: $0.name.hasPrefix) }) { return (.inData, nil) }
-        return (.missing(names: lacking.map(\.name).sorted()), nil)
+        return (.missing(names: lacking.keys.map(\.name).sorted()), nil)
+    }
+
+    private static func undecryptable(_ samples: [Key: [[UInt8]]], with file: ServerRecord.File) -> [Key: [[UInt8]]] {
+        var rest = samples
+        for candidate in secrets(in: file.content ?? []) { rest[candidate.key]?.removeAll { opens($0, candidate) } }
+        return rest.filter { !$0.value.isEmpty }
+    }
+
+    /// Returns the first file, with the keys of the others as further providers for each of its resources. An API
+    /// server writes with the first provider, and reads with all.
+    private static func combine(_ files: [ServerRecord.File]) -> ServerRecord.File? {
+        guard let first = files.first else { return nil }
+        let added = files.dropFirst().flatMap { secrets(in: $0.content ?? []) }.map { key, secret in
+            let text = String(decoding: Base64.standard.encode(secret), as: UTF8.self)
+            return "{\(quoted(key.provider)): {keys: [{name: \(quoted(key.name)), secret: \(quoted(text))}]}}"
+        }
+
+        var lines = ["apiVersion: apiserver.config.k8s.io/v1", "kind: EncryptionConfiguration", "resources:"]
+        for entry in resources(in: first.content ?? []) {
+            let providers = (field("providers", of: entry)?.elements ?? []).map(flowText) + added
+            lines += ["  - resources: " + flowText(field("resources", of: entry)), "    providers:"]
+            lines += providers.map { "      - " + $0 }
+        }
+        return ServerRecord.File(.policy, first.path, Array((lines.joined(separator: "\n") + "\n").utf8))
+    }
+
+    /// Writes a node on one line. The providers with local keys have no scalars other than strings.
+    private static func flowText(_ node: YAMLNode?) -> String {
+        if let elements = node?.elements { return "[" + elements.map(flowText).joined(separator: ", ") + "]" }
+        guard let members = try? node?.members() else { return quoted(node?.text ?? "") }
+        return "{" + members.map { "\(quoted($0.name)): \(flowText($0.value))" }.joined(separator: ", ") + "}"
+    }
+
+    private static func quoted(_ text: String) -> String {
+        "'" + text.map { $0 == "'" ? "''" : "\($0)" }.joined() + "'"
+    }
+
+    private static func field(_ name: String, of node: YAMLNode?) -> YAMLNode? {
+        (try? node?.members())?.first { $0.name == name }?.value
+    }
+
+    private static func resources(in bytes: [UInt8]) -> [YAMLNode] {
+        let root = (try? YAMLNode.documents(in: String(decoding: bytes, as: UTF8.self)))?.first
+        return field("resources", of: root)?.elements ?? []
     }
 
     private static func secrets(in bytes: [UInt8]) -> [(key: Key, secret: [UInt8])] {
-        func field(_ name: String, of node: YAMLNode?) -> YAMLNode? {
-            (try? node?.members())?.first { $0.name == name }?.value
-        }
-
-        let root = (try? YAMLNode.documents(in: String(decoding: bytes, as: UTF8.self)))?.first
-        let entries = (field("resources", of: root)?.elements ?? []).flatMap {
-            field("providers", of: $0)?.elements ?? []
-        }
-
+        let entries = resources(in: bytes).flatMap { field("providers", of: $0)?.elements ?? [] }
         return entries.flatMap { (try? $0.members()) ?? [] }.flatMap { provider in
             (field("keys", of: provider.value)?.elements ?? []).compactMap { entry in
                 guard let name = field("name", of: entry)?.text, let text = field("secret", of: entry)?.text,

@@ -4,7 +4,7 @@ import MartletMVCC
 
 /// What one state of the backups contains about k3s and its servers.
 struct SavedServer {
-    private var records: [ServerRecord] = []
+    private(set) var records: [ServerRecord] = []
     private var bootstrapKeys: [String] = []
     private var nodes: [StoredNode] = []
     private var secrets = EncryptedSecrets()
@@ -35,16 +35,25 @@ struct SavedServer {
         backup.serverNodes = nodes.filter(\.isServer).map(\.name)
         backup.agentNodes = nodes.filter { !$0.isServer }.map(\.name)
         var server = ServerRecord.choose(from: records.isEmpty ? later : records, for: host.memberName)
+        server?.revertNetworks(unlessIn: host.k3s.handMadeShared)
+
+        // Later settings do not tell which release wrote this state.
+        for record in records where !record.release.isEmpty { backup.k3sReleases[record.name] = record.release }
+        backup.upgrade = K3sUpgrade.latest(in: records)
 
         func policies(_ texts: [String: String]) -> [ServerRecord.File] {
             texts.sorted { $0.key < $1.key }.map { ServerRecord.File(.policy, $0.key, Array($0.value.utf8)) }
         }
-        let recorded = ([server].compactMap { $0 } + records + later).flatMap(\.files).filter { $0.role == .policy }
+        let all = [server].compactMap { $0 } + records + later
+        let recorded = all.flatMap(\.files).filter { $0.role == .policy } + all.flatMap(\.earlierKeyFiles)
         let (keys, file) = secrets.keys(
             among: policies(host.attachments) + recorded + files.flatMap { policies($0.attachments) })
 
         if keys == .inData { server?.settings[SharedSettings.encryption] = ["true"] }
         if let file { server?.encrypt(with: file) }
+        if keys == .inService, server?.keyFile == nil, let lost = server?.earlierKeyFiles.first {
+            server?.encrypt(with: lost)
+        }
         backup.secrets = keys
         backup.server = server
     }

@@ -20,7 +20,7 @@ extension Martletctl {
                 InviteCommand.self,
                 JoinCommand.self,
                 RestoreCommand.self,
-                LeaveCommand.self, RecordServerCommand.self,
+                LeaveCommand.self, AcceptK3sSettingsCommand.self, RecordServerCommand.self,
             ]),
         CommandGroup(
             name: "Backup and migration",

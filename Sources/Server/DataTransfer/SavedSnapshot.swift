@@ -28,6 +28,10 @@ package struct SavedSnapshot {
     private let progress: TransferProgress
 
     package var hasEtcdFormat: Bool { if case .etcd = content { true } else { false } }
+    /// False for a file that Martlet has written in etcd's format, which has no cluster version.
+    package var isWrittenByEtcd: Bool {
+        if case .etcd(let store) = content { store.clusterVersion != nil } else { false }
+    }
     /// The reason why a member's store may lack the last writes; nil for a complete store, and for a snapshot.
     package var reasonForGap: String? { if case .store(let store) = content { store.reasonForGap } else { nil } }
 

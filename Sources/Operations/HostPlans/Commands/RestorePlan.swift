@@ -3,6 +3,8 @@ package struct RestoreRequest: Sendable {
     package var location: String?
     package var toTime: String?
     package var toRevision: Int64?
+    /// True to restore the last moment before the latest upgrade of k3s.
+    package var isBeforeUpgrade = false
     package var history: String?
     package var chain: String?
     package var key: RecoveryFile?
@@ -55,6 +57,8 @@ package struct RestoreOrder: Equatable, Sendable {
     package let peerURL: String
     package let ignoresMembers: Bool
     package let endsHistory: Bool
+    /// The keys for the restored Secrets, if this host's file lacks them.
+    package var keyFile: ServerRecord.File?
 }
 
 extension HostPlan {
@@ -84,12 +88,15 @@ extension HostPlan {
         if isNewServer, !request.keepsK3sSettings { try transfer?.check() }
         inheritance.server = isNewServer ? backup.server : nil
         inheritance.elections = inheritance.server?.elections
+        let server = RestoredServer(request, from: backup, on: host)
+        inheritance.dataSettings = server.settings
 
         // Describe the restore to the user.
         var plan = HostPlan(summary: backup.summary)
         if backup.cluster.uid != nil { plan.tell("data", "k3s gets \(backup.cluster.title(now: host.now))") }
         let placing = host.store == nil ? member.placeNewStore(in: &plan) : []
         if let transfer { plan.describe(transfer, isNewServer: isNewServer) }
+        plan.summary += server.lines
         plan.describeLoss(request, backup, on: host)
         plan.tellOfNextBackups(inheritance, on: host)
         if host.store == nil, !request.endsHistory {
@@ -116,12 +123,17 @@ extension HostPlan {
         }
         let order = RestoreOrder(
             choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
-            ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
+            ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory, keyFile: server.keyFile)
         plan.steps += placing
         plan.steps += [.restore(order), .mark(.restored)]
         plan.save(setupRequest, on: host)
 
         try plan.setUpAfterRestore(setupRequest, from: backup, secrets: inheritance, on: host)
+        if backup.isWrittenByEtcd, backup.hasK3sData {
+            // As after an import, the Nodes have finalizers that only k3s' embedded etcd would remove.
+            plan.steps.append(.put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue))
+            if host.installed.contains(.k3s) { plan.steps.append(.releaseFinalizers) }
+        }
 
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         if let third = others.first(where: \.isStoreOnly) {
@@ -220,10 +232,12 @@ extension HostPlan {
         if isNewServer {
             transfer.describe(in: &self)
         } else {
-            // The server keeps its settings, which the user may have changed on purpose.
+            // The user may have changed these on purpose. `RestoredServer` has those that the data depends on.
             let current = SharedSettings(host.k3s.recordedSettings)
             let saved = transfer.record.shared
-            for key in (current.contradictions(with: saved) + saved.contradictions(with: current)).distinct {
+            let lost = current.lostValues(of: saved)
+            let differing = (current.contradictions(with: saved) + saved.contradictions(with: current)).distinct
+            for key in differing where lost[key] == nil {
                 tell("k3s", current.difference(key, from: saved, "at that moment"))
             }
             for file in transfer.differing where file.role != .manifest {
@@ -292,7 +306,8 @@ extension HostPlan {
         }
 
         // The backups may be a copy, at a location that the service cannot write to.
-        let locations = [host.settings[Settings.location], backup.location].compactMap { $0 }
+        let source = backup.source == .file ? nil : backup.location
+        let locations = [host.settings[Settings.location], source].compactMap { $0 }
         let usable = locations.first { $0 != HostPath.localBackups && (try? host.checkLocation($0)) != nil }
         file.settings.moveBackups(to: usable ?? HostPath.localBackups)
         file.meantLocation = host.displacedLocation(by: usable ?? HostPath.localBackups, key: request.key) ?? ""
@@ -317,6 +332,7 @@ extension HostPlan {
             tell(
                 "",
                 "Pods that are not in the backup will stop. Leases that were in memory are dropped, and created again.")
+            tell("", "The contents of volumes are not in the backups, and are not restored.")
         }
 
         requireConfirmationIfInDoubt(request, backup, on: host)
@@ -333,7 +349,7 @@ extension HostPlan {
         let mayBeOwnDirectory = host.directories[backup.location]?.isOnNetwork == false
         let hadOthers = backup.members.count > 1 || host.store?.others.isEmpty == false
         let mayLackWrites = (host.store?.revision).map { $0 > backup.newestRevision } ?? mayBeOwnDirectory
-        if isNewest, isStale, hadOthers, mayLackWrites {
+        if backup.source == .members, isNewest, isStale, hadOthers, mayLackWrites {
             tell(
                 "warning",
                 "only the leader writes backups, and this directory may lack those written after another member became "
@@ -366,7 +382,7 @@ extension HostFacts {
     }
 
     /// False if this host's k3s has served the backup's cluster, and so has its settings.
-    fileprivate func isNewServer(of backup: BackupFacts) -> Bool {
+    func isNewServer(of backup: BackupFacts) -> Bool {
         let hasOtherCluster = store?.cluster?.uid.map { $0 != backup.cluster.uid } ?? false
         return record == nil || !isK3sAttached || k3s.token == nil || hasOtherCluster
     }

@@ -1,5 +1,16 @@
 /// The facts that a trial restore has found in the requested backup.
 package struct BackupFacts: Sendable {
+    package enum Source: Sendable {
+        /// The backups that the members write.
+        case members
+        /// A directory of `backup save`.
+        case savedSnapshots
+        case file
+    }
+
+    package var source = Source.members
+    /// True for a snapshot of k3s' embedded etcd.
+    package var isWrittenByEtcd = false
     /// A selection that keeps naming the same moment when newer backups arrive.
     package var choice = BackupSelection()
     package var location: String {
@@ -17,6 +28,8 @@ package struct BackupFacts: Sendable {
     package var newestSeconds: Int64 = 0
     /// The reasons why this may not be the backup that the user wants.
     package var warnings: [String] = []
+    /// The lines about newer data at the cluster's backup location, if the user restores from elsewhere.
+    package var newerData: [Line] = []
     package var hasSeveralHistories = false
     package var members: [StoreFacts.Member] = []
     /// A summary of the data, such as "612 keys, 4 namespaces".
@@ -29,6 +42,10 @@ package struct BackupFacts: Sendable {
     /// The saved server settings that this host would get. They are those of the restored moment, with the keys that
     /// decrypt its Secrets.
     package var server: ServerRecord?
+    /// The release of k3s on each server at the restored moment, by the server's name.
+    package var k3sReleases: [String: String] = [:]
+    /// The latest upgrade of k3s before the restored moment.
+    package var upgrade: K3sUpgrade?
     package var secrets = SecretKeys.notEncrypted
     package var serverNodes: [String] = []
     package var agentNodes: [String] = []
@@ -55,6 +72,10 @@ package struct BackupFacts: Sendable {
         if !own.isEmpty {
             lines.append(Line("server", "a new machine gets only a copy of: " + own.joined(separator: ", ")))
         }
+        if let upgrade, source == .members {
+            let text = "from \(upgrade.oldRelease) to \(upgrade.newRelease) was the last of k3s: see --before-upgrade"
+            lines.append(Line("upgrade", text))
+        }
         return lines + server.leftOut.map { Line("warning", "a new machine would lack \($0)") }
     }
 
@@ -64,9 +85,17 @@ package struct BackupFacts: Sendable {
         if hasK3sData {
             let lack = "no known token decrypts its data: give the newest recovery file with --key"
             lines.append(Line("k3s", k3sToken == nil ? lack : "the token decrypts its data"))
+            lines.append(Line("version", textOfReleases))
         }
         if let text = secrets.text { lines.append(Line("Secrets", text)) }
-        return lines + warnings.map { Line("warning", $0) }
+        return lines + warnings.map { Line("warning", $0) } + newerData
+    }
+
+    private var textOfReleases: String {
+        let servers = k3sReleases.sorted { $0.key < $1.key }
+        guard let first = servers.first else { return "the backup does not say which version of k3s wrote it" }
+        if servers.allSatisfy({ $0.value == first.value }) { return "k3s \(first.value)" }
+        return servers.map { "k3s \($0.value) on \($0.key)" }.joined(separator: ", ")
     }
 }
 

@@ -80,6 +80,7 @@ package enum HostFile: String, CaseIterable, Sendable {
             ExecStartPre=-/bin/rm -f \(HostPath.k3sTokenLink)
             ExecStartPre=-/bin/sh -c '[ -n "$$K3S_TOKEN" ] || ln -s \(HostFile.k3sToken.rawValue) \(HostPath.k3sTokenLink)'
             EnvironmentFile=-\(HostPath.k3sTokenLink)
+            ExecStartPre=\(binary) record-server --before-start
             ExecStartPost=\(binary) record-server
 
             """

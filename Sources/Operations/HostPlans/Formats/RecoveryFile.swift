@@ -33,6 +33,8 @@ package struct RecoveryFile: Equatable, Sendable {
     var hadOtherMembers = false
     /// Set by a restore that puts the backups on the host's own disk: the location for which they were meant.
     var meantLocation = ""
+    /// Set by a restore: the entries of `SharedSettings` that the restored data depends on, and that k3s lacks.
+    var dataSettings: [String: String] = [:]
     /// The saved server settings for a new server. Only `join` and `restore` set this field.
     package var server: ServerRecord?
     /// The election timers for a new server. Only `join` and `restore` set this field.
@@ -55,6 +57,11 @@ package struct RecoveryFile: Equatable, Sendable {
                 let name = String(value.prefix { $0 != "=" })
                 if K3sFacts.sharedNames.contains(name) {
                     k3sSettings[name] = String(value.dropFirst(name.count + 1))
+                }
+            case "data-setting:":
+                let fields = value.split(separator: " ", maxSplits: 1).map { String($0) }
+                if fields.count == 2, SharedSettings.dataKeys.contains(fields[0]) {
+                    dataSettings[fields[0]] = fields[1]
                 }
             case "notify:": notifyURL = value
             case "heartbeat:": heartbeatURL = value
@@ -98,6 +105,7 @@ package struct RecoveryFile: Equatable, Sendable {
         var fields: [(name: String, value: String)] = [("k3s-token", k3sToken)]
         fields += earlierK3sTokens.map { ("earlier-k3s-token", $0) }
         fields += k3sSettings.sorted { $0.key < $1.key }.map { ("k3s-setting", "\($0)=\($1)") }
+        fields += dataSettings.sorted { $0.key < $1.key }.map { ("data-setting", "\($0) \($1)") }
         fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
         fields += [("meant-for", meantLocation), ("elections", elections?.text ?? "")]
         fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }

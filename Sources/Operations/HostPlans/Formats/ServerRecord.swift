@@ -62,6 +62,12 @@ package struct ServerRecord: Equatable, Sendable {
     package var passedDirectories: [String] = []
     /// The timers that k3s gets, also those that the commands have set.
     package var elections: Elections = Elections()
+    /// The former values of the settings that the data depends on, by their keys in `SharedSettings`. Each stays until
+    /// the setting has that value again, or the user accepts the change.
+    package var oldValues: [String: String] = [:]
+    /// The former versions of `keyFile`, the newest first. Secrets that were not rewritten still need them.
+    package var earlierKeyFiles: [File] = []
+    package var upgrade: K3sUpgrade?
 
     package init() {}
 
@@ -83,6 +89,10 @@ package struct ServerRecord: Equatable, Sendable {
             case "left-out": leftOut.append(first)
             case "directory" where Self.isPlain(first, .policy): passedDirectories.append(first)
             case "setting": settings[first] = Array(texts.dropFirst())
+            case "upgrade": upgrade = K3sUpgrade(fields: texts)
+            case "old-value" where texts.count >= 2: oldValues[first] = texts[1]
+            case "earlier-keys" where texts.count >= 2 && Self.isPlain(first, .policy):
+                earlierKeyFiles.append(File(.policy, first, fields[1]))
             case "file" where texts.count >= 3:
                 guard let role = File.Role(rawValue: first), Self.isPlain(texts[1], role) else { continue }
                 files.append(File(role, texts[1], fields.count > 3 ? fields[3] : nil, checksum: texts[2]))
@@ -110,6 +120,9 @@ package struct ServerRecord: Equatable, Sendable {
         lines += passedDirectories.map { line("directory", [$0]) }
         lines += settings.sorted { $0.key < $1.key }.map { line("setting", [$0.key] + $0.value) }
         lines += files.map { line("file", [$0.role.rawValue, $0.path, $0.checksum], $0.content) }
+        lines += oldValues.sorted { $0.key < $1.key }.map { line("old-value", [$0.key, $0.value]) }
+        lines += earlierKeyFiles.map { line("earlier-keys", [$0.path], $0.content) }
+        if let upgrade { lines.append(line("upgrade", upgrade.fields)) }
         return lines.joined()
     }
 

@@ -114,7 +114,7 @@ package struct SharedSettings: Equatable, Sendable {
         return words.joined(separator: ", ")
     }
 
-    private func value(_ key: String) -> String {
+    func value(_ key: String) -> String {
         entries[key] ?? Self.values[key] ?? (Self.switches.contains(key) ? "false" : "")
     }
 

@@ -212,7 +212,8 @@ struct RestoreCommand: AsyncParsableCommand {
             """)
 
     @Argument(
-        help: "A directory, or s3://BUCKET/PREFIX. Defaults to this host's backup location.", completion: .directory)
+        help: "A directory, s3://BUCKET/PREFIX, or a snapshot file. Defaults to this host's backup location.",
+        completion: .file())
     var location: String?
 
     @Option(help: ArgumentHelp("The recovery file.", valueName: "file"), completion: .file())
@@ -225,6 +226,9 @@ struct RestoreCommand: AsyncParsableCommand {
 
     @Option(help: ArgumentHelp("Restore the state right after this revision.", valueName: "revision"))
     var toRevision: Int64?
+
+    @Flag(help: "Restore the last moment before the latest upgrade of k3s.")
+    var beforeUpgrade = false
 
     @Option(help: ArgumentHelp("Use only the history with this ID, which `backup list` shows.", valueName: "id"))
     var history: String?
@@ -249,6 +253,9 @@ struct RestoreCommand: AsyncParsableCommand {
         guard toTime == nil || toRevision == nil else {
             throw CommandError.badArguments("--to-revision and --to-time are mutually exclusive")
         }
+        guard !beforeUpgrade || (toTime == nil && toRevision == nil) else {
+            throw CommandError.badArguments("--before-upgrade chooses the moment: omit --to-revision and --to-time")
+        }
         guard toRevision ?? 1 > 0 else { throw CommandError.badArguments("--to-revision must be positive") }
 
         try await consent.run { command in
@@ -257,6 +264,7 @@ struct RestoreCommand: AsyncParsableCommand {
             request.key = try key.map(HostCommand.readKey)
             request.toTime = toTime
             request.toRevision = toRevision
+            request.isBeforeUpgrade = beforeUpgrade
             request.history = history
             request.chain = chain
             request.address = network.address
@@ -291,6 +299,21 @@ struct LeaveCommand: AsyncParsableCommand {
     }
 }
 
+struct AcceptK3sSettingsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "accept-k3s-settings", abstract: "Accept a deliberate change of k3s' encryption or networks",
+        discussion: """
+            The doctor reports such a change, and `restore` prefers the old values, until you run this command on the \
+            server. It does not change k3s. The saved server settings keep the Secrets' earlier keys.
+            """)
+
+    func run() async throws {
+        do { try await ServerUpkeep.acceptSettings() } catch {
+            throw error as? CommandError ?? CommandError.failure("\(error)")
+        }
+    }
+}
+
 struct RecordServerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "record-server", abstract: "Update this k3s server's saved settings, which the backups contain",
@@ -299,7 +322,10 @@ struct RecordServerCommand: AsyncParsableCommand {
             starting on SQLite if k3s loses Martlet's settings. It writes only what has changed.
             """)
 
+    @Flag(help: "k3s is about to start: if its version has risen, note this moment for `restore --before-upgrade`.")
+    var beforeStart = false
+
     func run() async throws {
-        do { try await ServerUpkeep.run() } catch { throw CommandError.failure("\(error)") }
+        do { try await ServerUpkeep.run(isBeforeStart: beforeStart) } catch { throw CommandError.failure("\(error)") }
     }
 }

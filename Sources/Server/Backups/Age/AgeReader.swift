@@ -56,6 +56,12 @@ package final class AgeReader {
         return Bytes(plain)
     }
 
+    /// True if the file can be read, and begins with age's header.
+    package static func isEncrypted(_ path: String) -> Bool {
+        let head = try? SystemFileSystem().open(path, .readOnly).read(count: Age.versionLine.utf8.count, at: 0)
+        return head?.array == Array(Age.versionLine.utf8)
+    }
+
     /// Calls `body` with the path of a file's content: the file itself, or a temporary copy if it is encrypted. The
     /// copy is unlinked if /proc is available, so that it disappears when the process exits.
     ///

@@ -77,6 +77,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case recoveryFileStale = "recovery-file-stale"
     case electionTimers = "election-timers"
     case k3sSettingsDiffer = "k3s-settings-differ"
+    case k3sSettingsChanged = "k3s-settings-changed"
     case serverRecordIncomplete = "server-record-incomplete"
     case metricsPort = "metrics-port"
 
@@ -89,7 +90,8 @@ package enum Rule: String, CaseIterable, Sendable {
         switch self {
         case .noBackup, .openPort, .notEnabled, .k3sElsewhere: .kubernetes
         case .backupEdited, .backupOnOwnDisk, .backupSplit, .unfinished, .addressLost, .k3sDown, .restoreBlocked,
-            .recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete, .metricsPort:
+            .recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .k3sSettingsChanged, .serverRecordIncomplete,
+            .metricsPort:
             .host
         default: .cluster
         }
@@ -234,6 +236,9 @@ package enum Rule: String, CaseIterable, Sendable {
         case .k3sSettingsDiffer:
             "[A setting that all servers share](../operating/k3s-settings.md#what-the-backups-have) differs "
                 + "between them."
+        case .k3sSettingsChanged:
+            "[A setting of k3s that the data depends on](../operating/k3s-upgrade.md#if-a-setting-has-changed), such "
+                + "as encryption or a network, has disappeared or changed."
         case .serverRecordIncomplete: "A note: a file of k3s is too large for the backups, or is a binary."
         case .metricsPort:
             "k3s has `etcd-expose-metrics`, but port 2381 could not be opened, or its address is outdated."

@@ -281,6 +281,7 @@ struct HostGoal {
         if transfer == nil {
             wanted.entries.merge(SharedSettings(inherited?.k3sSettings.mapValues { [$0] } ?? [:]).entries) { $1 }
         }
+        if situation == .restored { wanted.entries.merge(inherited?.dataSettings ?? [:]) { $1 } }
 
         let handMade = host.k3s.handMadeShared.entries
         let prefersHandMade = request.keepsK3sSettings || transfer != nil || situation == .joined

@@ -128,7 +128,7 @@ struct ServerTransfer {
     }
 
     private var versionAdvice: String? {
-        let version = record.release.dropFirst().prefix { $0.isNumber || $0 == "." }
+        let version = record.version
         guard !version.isEmpty, version != host.k3s.version else { return nil }
 
         let install = "INSTALL_K3S_VERSION=\(record.release)"
