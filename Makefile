@@ -265,6 +265,7 @@ test-k3s: package
 	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_beliefs
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk -k test_whole_server
+	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_upgrade
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_one_server_in_and_out -k test_three_servers_in_and_out
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_copy_dead_server
 	@./scripts/dependencies containerd
@@ -390,7 +391,7 @@ soak: server-downloads downloads shipped sanitize
 	$(TEST) soak --filter 'ClusterSoak|MigrationSoak'
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
 	@$(MAKE) --no-print-directory package
-	./scripts/test-installation -k test_embedded_etcd
+	./scripts/test-installation -k test_embedded_etcd -k test_k3s_upgrade
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete

@@ -10,7 +10,7 @@ READY = "ready to serve client requests"
 class Manuals(Case):
     def test_every_section_with_commands_has_a_test(self):
         tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
-        names = ["backups", "certificates", "full-store", "sizing", "upgrade"]
+        names = ["backups", "certificates", "full-store", "k3s-upgrade", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
         guides += ["docs/reference/backups-by-hand.md"]
