@@ -50,8 +50,12 @@ class K3sUpgrade(HostCase):
             mkdir -p /opt; mv /usr/bin/k3s /opt; install next /usr/bin/k3s
             k3s kubectl create configmap before; systemctl stop k3s
         """)
-        host.install_k3s()
-        host.run(f"k3s kubectl create configmap after; ! {SECRETS}")
+        host.install_k3s(FLAGS)
+        host.run("k3s kubectl create configmap after; systemctl stop k3s")
+
+        # Without its flags, k3s 1.22 exits at each start. The doctor's timer saves its settings all the same.
+        host.run_installer()
+        host.run(f"martletctl record-server; ! {SECRETS}")
         self.assertRegex(self.changed_settings(), "secrets-encryption was true.*service-cidr was 10.96.0.0/16")
         self.assertIn("k3s lacks service-cidr=10.96.0.0/16", self.await_backup())
         self.assertIn(f"INSTALL_K3S_VERSION={release}", self.command(host, go_back.strip() + " --dry-run"))
@@ -73,6 +77,10 @@ class K3sUpgrade(HostCase):
     def test_snapshots_of_every_format(self) -> None:
         host = self.host
         host.install_k3s("--cluster-init")
+        if REAL_K3S:
+            lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "dated"},
+                     "spec": {"renewTime": "2026-01-31T12:00:00.000000Z"}}
+            host.run(f"echo '{json.dumps(lease)}' | k3s kubectl create -f -")
         self.command(host, f"""
             k3s kubectl create configmap saved; {ETCD} snapshot save of-k3s
             {SETUP}; k3s kubectl create configmap before
@@ -86,7 +94,9 @@ class K3sUpgrade(HostCase):
 
         self.command(host, "martletctl restore etcd-snapshot-1 --yes")
         self.expect("saved", "before")
-        self.command(host, "martletctl restore of-k3s --yes")
+        # Only a real k3s has Leases, which date the data.
+        time = r"2\d{3}-" if REAL_K3S else "an unknown time"
+        self.assertRegex(self.command(host, "martletctl restore of-k3s --yes"), rf"backup +revision \d+ of {time}")
         self.expect("saved")
         self.assertNotIn("managed-etcd", host.run(FINALIZERS))
         self.command(host, "martletctl restore new/directory --yes")
