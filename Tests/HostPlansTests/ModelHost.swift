@@ -164,7 +164,7 @@ struct ModelHost: Sendable {
         }
     }
 
-    private mutating func apply(_ step: Step) {
+    mutating func apply(_ step: Step) {
         switch step {
         case .mark(let mark): found.files[.unfinished] = mark?.text
         case .write(let file, let text): write(file, text)
@@ -230,7 +230,20 @@ struct ModelHost: Sendable {
         case .fetchSecrets: write(.inheritance, secrets.text)
         case .removeMember: found.store?.own = nil
         case .removeStoreOnly(let id, _): found.store?.others.removeAll { $0.id == id }
-        default: break
+        case .writeAttachment(let path, let text): found.attachments[path] = text
+        case .moveAsideManifests(let names): found.k3s.manifests.removeAll(where: names.contains)
+        case .findMembers: startMember(nil)
+        case .setUp: Issue.record("`run` replaces this step by the plan of setup")
+
+        // The model has no other keys, no directories and no Kubernetes objects.
+        case .put, .delete, .giveUpHistories, .recordServer, .invite, .inviteStoreOnly, .makeDirectory,
+            .prepareDirectory, .releaseFinalizers:
+            break
+
+        // These steps only check, wait or print.
+        case .tryDirectory, .claimRestore, .checkBucket, .sendTestMessage, .checkClosed, .trialRestore, .tryJoin,
+            .awaitVote, .report:
+            break
         }
     }
 

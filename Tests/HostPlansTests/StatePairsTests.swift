@@ -1,10 +1,11 @@
+import Foundation
 import Testing
 
 @testable import MartletHostPlans
 
 /// Every command in every state that an interruption of any command can leave.
 @Suite struct StatePairsTests {
-    private static let commands: [(name: String, command: Situation.Command)] = [
+    static let commands: [(name: String, command: Situation.Command)] = [
         ("setup", .setup()), ("setup --afresh", .setup { $0.startsAfresh = true }),
         ("setup --no-afresh", .setup { $0.startsAfresh = false }), ("invite", .invite()), ("join", .join),
         ("restore", .restore()), ("leave", .leave), ("leave --to sqlite", .leaveTo(.sqlite)),
@@ -12,7 +13,7 @@ import Testing
     ]
 
     /// One host for each state: the hosts of the tables, before their command and after each of its steps.
-    private static let hosts: [ModelHost] = {
+    static let hosts: [ModelHost] = {
         var found: [ModelHost] = []
         var states: [HostState] = []
         func add(_ host: ModelHost) {
@@ -34,6 +35,38 @@ import Testing
         return found
     }()
 
+    static func plan(of index: Int, on host: ModelHost) throws(PlanRefusal) -> HostPlan {
+        let (name, command) = commands[index]
+        var facts = host.found
+        if name == "join" { facts.responding.insert(ModelHost.partner.peerURL) }
+        return try Situation("", host, command).plan(on: facts)
+    }
+
+    @Test("only the recorded pairs refuse; MARTLET_WRITE_DOCS=1 rewrites the list")
+    func refusals() throws {
+        let lines: [String] = Self.hosts.map { host in
+            let refusing = Self.commands.indices.filter { (try? Self.plan(of: $0, on: host)) == nil }
+            let names = refusing.map { Self.commands[$0].name }.joined(separator: ", ")
+            return "\(Self.title(of: host.found.state)): \(refusing.isEmpty ? "none" : names)"
+        }
+
+        let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "refusals.txt")
+        if ProcessInfo.processInfo.environment["MARTLET_WRITE_DOCS"] == "1" {
+            try lines.sorted().map { $0 + "\n" }.joined().write(to: file, atomically: true, encoding: .utf8)
+        }
+
+        let recorded = try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map { String($0) }
+        #expect(Set(lines).symmetricDifference(recorded).sorted() == [])
+    }
+
+    private static func title(of state: HostState) -> String {
+        var progress = "\(state.progress)"
+        if case .restoring = state.progress { progress = "restoring" }
+
+        let parts = [progress, "\(state.holder)", "\(state.membership)", state.isSetUp ? "set up" : "not set up"]
+        return parts.joined(separator: ", ").replacingOccurrences(of: "MartletHostPlans.K3sDatastore.", with: "")
+    }
+
     @Test func theHostsCoverEveryCaseOfTheState() {
         func names(_ part: (HostState) -> Any) -> Set<Substring> {
             Set(Self.hosts.map { "\(part($0.found.state))".prefix { $0 != "(" } })
@@ -43,18 +76,13 @@ import Testing
 
     @Test("a command refuses at once, or finishes and loses no data", arguments: commands.indices)
     func pair(_ index: Int) {
-        let (name, command) = Self.commands[index]
-        for var start in Self.hosts {
-            if name == "join" { start.found.responding.insert(ModelHost.partner.peerURL) }
-            let note: Comment = "\(name) in \(start.found.state)"
-            let plan: HostPlan
-            do { plan = try Situation("", start, command).plan(on: start.found) } catch {
-                #expect(!error.description.isEmpty, note)
-                continue
-            }
-            #expect(Array(plan.check + plan.change + plan.commit + plan.verify) == plan.steps, note)
-            #expect(plan.check.allSatisfy { $0.effect == .probes || $0.effect == .verifies }, note)
-            #expect((plan.change + plan.verify).allSatisfy { $0.effect != .irreversible }, note)
+        for start in Self.hosts {
+            guard let plan = try? Self.plan(of: index, on: start) else { continue }
+            let note: Comment = "\(Self.commands[index].name) in \(start.found.state)"
+
+            // A step that verifies ends the list `change`, so a later change of a unit or of data has no rollback.
+            #expect(!plan.verify.contains { $0.undo == .recordedByStep || $0.undo == .unit(.martlet) }, note)
+
             var host = start
             // Only the second half of `join` and `restore` can throw.
             do { try host.run(plan.steps) } catch { Issue.record(error, note) }

@@ -13,7 +13,7 @@ package enum EtcdBlock {
 
     private static func directory(_ layout: HostLayout) -> String { layout.etcd + "/config" }
 
-    static func exists(on layout: HostLayout) -> Bool { HostFiles.exists(directory(layout) + "/README") }
+    package static func exists(on layout: HostLayout) -> Bool { HostFiles.exists(directory(layout) + "/README") }
 
     /// Creates the block, unless k3s' etcd has data.
     package static func place(on layout: HostLayout) throws {

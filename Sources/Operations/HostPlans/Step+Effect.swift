@@ -3,7 +3,7 @@ extension Step {
     enum Effect {
         /// The step finds an obstacle before anything depends on it, and leaves nothing that has to be undone.
         case probes
-        /// The command can still be rolled back after the step. A few such steps have no undo, and their results stay.
+        /// The command can still be rolled back after the step. `Step.undo` says how.
         case reversible
         /// k3s or another member may act on the step's result at once, or after a reboot.
         case irreversible

@@ -22,6 +22,7 @@ struct Rollback {
     }
 
     var isEmpty: Bool { touched.isEmpty && undos.isEmpty }
+    var undoCount: Int { undos.count }
 
     /// Call this before a unit is started, stopped, enabled or disabled.
     mutating func keep(_ unit: Unit) throws {
@@ -57,6 +58,8 @@ struct Rollback {
 
         for unit in units where enabled.contains(unit) { try Units.setStartAtBoot(unit, true) }
         for unit in units where running.contains(unit) { try Units.start(unit) }
+        // The metrics socket is not among `units`, because it is never enabled, and its unit file may be missing.
+        if touched.contains(.metricsSocket), running.contains(.metricsSocket) { try Units.start(.metricsSocket) }
 
         for unit in units where served.contains(unit) {
             let serves: Bool? = try await poll(forSeconds: Self.startSeconds) {

@@ -7,6 +7,7 @@ import MartletHostPlans
 import MartletIOInterfaces
 import MartletKine
 import MartletMemberCore
+import MartletPrimitives
 import MartletRestore
 import MartletSystemIO
 import MartletToolSupport
@@ -56,7 +57,12 @@ final class StepRunner {
         for step in steps {
             do {
                 try remember(step)
+                let undoCount = rollback?.undoCount
                 try await run(step)
+
+                if step.undo == .recordedByStep, let undoCount {
+                    invariant(rollback?.undoCount != undoCount, "the step has recorded no undo")
+                }
             } catch {
                 if case .setUp = step { throw error }
                 if case .tryJoin = step { throw CommandError.failure("nothing was changed, because \(error)") }
@@ -70,20 +76,19 @@ final class StepRunner {
     /// Notes how to undo what a step has just done.
     func onFailure(_ undo: @escaping () throws -> Void) { rollback?.add(undo) }
 
-    /// Notes the file or the unit that a step is about to change.
+    /// Notes the state of what a step is about to change.
     private func remember(_ step: Step) throws {
-        switch step {
-        // The key files are never rolled back, because a backup may already be encrypted for a new key.
-        case .write(.identity, _), .write(.recovery, _): break
-        case .mark: try rollback?.keep(file: HostFile.unfinished.rawValue)
-        case .write(let file, _), .remove(let file): try rollback?.keep(file: layout.path(file))
-        case .takeOver(_, let path), .writeAttachment(let path, _), .install(let path, _):
-            try rollback?.keep(file: path)
-        case .enable(let unit), .disable(let unit), .keepFromBoot(let unit), .stop(let unit), .start(let unit):
-            try rollback?.keep(unit)
-        case .startMember: try rollback?.keep(.martlet)
-        case .startVolatileStore: try rollback?.keep(.volatileStore)
-        default: break
+        switch step.undo {
+        case .file(let file): try rollback?.keep(file: layout.path(file))
+        case .path(let path): try rollback?.keep(file: path)
+        case .unit(let unit): try rollback?.keep(unit)
+        case .block(.sqlite):
+            guard KineBlock.isBlock(layout.sqlite) else { return }
+            onFailure { [layout] in _ = try KineBlock.place(at: layout.sqlite) }
+        case .block(.etcd):
+            guard EtcdBlock.exists(on: layout) else { return }
+            onFailure { [layout] in try EtcdBlock.place(on: layout) }
+        case .recordedByStep, .withNewStore, .unneeded, .impossible: break
         }
     }
 

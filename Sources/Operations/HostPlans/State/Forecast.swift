@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// `join` and `restore` bring the data and the secrets, and then continue with the steps of `setup`. They plan that
 /// second half beforehand, on the facts that they expect, so that `--dry-run` shows it and foreseeable refusals come
 /// before the first change.
@@ -43,10 +45,29 @@ extension HostFacts {
             enabled.remove(unit)
             running.remove(unit)
         case .stop(let unit): running.remove(unit)
-        case .startMember:
+        case .retireK3s: expect(.disable(.k3s))
+        case .keepFromBoot(let unit): enabled.remove(unit)
+        case .start(let unit): running.insert(unit)
+        case .startVolatileStore: running.insert(.volatileStore)
+        case .startMember, .startMemberAtNewAddress, .findMembers:
             running.insert(.martlet)
             takenPorts = []
-        default: break
+        case .install(let path, let content):
+            if checksums[path] == nil { note(file: path, content) }
+
+        // The caller of `goOnAsSetup` supplies the store and the secrets that these steps leave.
+        case .moveAsideStore, .importSQLite, .importEtcd, .restore, .giveUpHistories, .put, .delete, .awaitVote,
+            .fetchSecrets, .removeMember, .removeStoreOnly, .recordServer:
+            break
+
+        // These steps change nothing that the plan of `setup` reads.
+        case .makeDirectory, .tryDirectory, .prepareDirectory, .claimRestore, .checkBucket, .sendTestMessage, .tryJoin,
+            .checkClosed, .checkK3s, .releaseFinalizers, .trialRestore, .invite, .inviteStoreOnly, .report:
+            break
+
+        case .moveAsideK3s, .moveAsideK3sKeys, .moveAsideManifests, .moveAsideEtcd, .blockSQLite, .unblockSQLite,
+            .blockEtcd, .unblockEtcd, .exportSQLite, .exportEtcd, .saveEtcd, .removeFromEtcd, .setUp:
+            invariantFailed("only the second half of a command changes k3s' data")
         }
     }
 }
