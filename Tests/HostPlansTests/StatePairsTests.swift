@@ -32,6 +32,11 @@ import Testing
         for host in found where host.found.state.progress == .importing(.sqlite) {
             add(host.changed { $0.uninstallK3s() })
         }
+
+        var third = PlanTableTests.invited
+        try? third.run(
+            HostPlan.join(StoreOnlyPlanTests.invitation, SetupRequest(), on: third.found).steps, observer: add)
+        try? third.run(HostPlan.leave(on: third.found).steps, observer: add)
         return found
     }()
 
@@ -63,7 +68,9 @@ import Testing
         var progress = "\(state.progress)"
         if case .restoring = state.progress { progress = "restoring" }
 
-        let parts = [progress, "\(state.holder)", "\(state.membership)", state.isSetUp ? "set up" : "not set up"]
+        let parts = [
+            progress, "\(state.holder)", "\(state.membership)", state.isSetUp ? "\(state.role)" : "not set up",
+        ]
         return parts.joined(separator: ", ").replacingOccurrences(of: "MartletHostPlans.K3sDatastore.", with: "")
     }
 
@@ -72,6 +79,7 @@ import Testing
             Set(Self.hosts.map { "\(part($0.found.state))".prefix { $0 != "(" } })
         }
         #expect(names(\.holder).count == 7 && names(\.membership).count == 4 && names(\.progress).count == 17)
+        #expect(names(\.role).count == 2)
     }
 
     @Test("a command refuses at once, or finishes and loses no data", arguments: commands.indices)

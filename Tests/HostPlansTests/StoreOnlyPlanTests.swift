@@ -14,7 +14,7 @@ import Testing
         (member.isStoreOnly, member.isContainer) = (true, true)
         return member
     }()
-    private static let invitation: Invitation = {
+    static let invitation: Invitation = {
         var invitation = Invitation()
         (invitation.token, invitation.id, invitation.expiry, invitation.isStoreOnly) = ("martlet1.t", "abd", 2000, true)
         (invitation.names, invitation.peerURLs) = ([server.name], [server.peerURL])
@@ -48,7 +48,7 @@ import Testing
     @Test func theHostGetsNoSecretAndNothingForK3s() throws {
         #expect(try Invitation(code: Self.invitation.code) == Self.invitation)
         let host = Self.joined.found
-        #expect(Set(host.files.keys) == [.record, .settings, .dropIn] && host.isStoreOnly)
+        #expect(Set(host.files.keys) == [.record, .settings, .dropIn] && host.state.role == .storeOnly)
         #expect(host.settings.shared == Settings() && host.settings[Settings.storeOnly] == "10.0.0.1")
         #expect(host.enabled == [.martlet, .doctorTimer] && host.state.progress == .idle)
         #expect(!(try HostPlan.setup(SetupRequest(), on: host).steps.contains(.mark(.changing))))
@@ -92,7 +92,7 @@ import Testing
             $0.found.store?.contents = nil
         }
         let host = removed.after { try HostPlan.join(ModelHost.invitation, SetupRequest(), on: $0) }.found
-        #expect(!host.isStoreOnly && host.settings[Settings.storeOnly] == nil && host.isK3sAttached)
+        #expect(host.state.role == .server && host.settings[Settings.storeOnly] == nil && host.isK3sAttached)
     }
 
     @Test func theSecondLastServerRemovesItFirst() throws {

@@ -10,8 +10,8 @@ extension HostFacts {
 
     /// Throws if a hand-made setting contradicts the commands' own files, and names all of them.
     ///
-    /// - Parameter asStoreOnly: True if the host's k3s does not matter; nil for the host's present role.
-    package func checkHandMadeSettings(asStoreOnly: Bool? = nil) throws(PlanRefusal) {
+    /// - Parameter role: Nil for the host's present role. The k3s of a store-only host does not matter.
+    package func checkHandMadeSettings(as role: HostState.Role? = nil) throws(PlanRefusal) {
         guard installed.contains(.martlet) else {
             throw PlanRefusal("systemd has no unit martlet.service: install the package, or run install.sh")
         }
@@ -23,7 +23,7 @@ extension HostFacts {
                     + "directory that only root can write")
         }
 
-        let ignoresK3s = asStoreOnly ?? isStoreOnly
+        let ignoresK3s = (role ?? state.role) == .storeOnly
         let all = serviceContradictions + (ignoresK3s ? [] : k3sContradictions)
         guard let first = all.first else { return }
         throw PlanRefusal(

@@ -65,7 +65,7 @@ extension HostPlan {
 
     /// Returns the host's store. Throws unless the host is a server that can invite others.
     private static func storeOfInviter(on host: HostFacts) throws(PlanRefusal) -> StoreFacts {
-        guard !host.isStoreOnly else {
+        guard host.state.role == .server else {
             throw PlanRefusal("this host is a store-only member: run this command on a server")
         }
 
@@ -119,7 +119,7 @@ extension HostPlan {
         }
 
         let addsThirdServer = old == nil && store.otherServers.count == 1
-        if addsThirdServer, let third = store.others.first(where: \.isStoreOnly) {
+        if addsThirdServer, let third = store.storeOnlyMember {
             tell(
                 "store", "three servers need no store-only member. Afterwards: martletctl member remove \(third.title)")
         }

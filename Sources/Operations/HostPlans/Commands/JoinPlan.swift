@@ -6,7 +6,7 @@ extension HostPlan {
     ) throws(PlanRefusal) -> HostPlan {
         if invitation.isStoreOnly { return try joinStoreOnly(invitation, request, on: host) }
 
-        try host.checkHandMadeSettings(asStoreOnly: false)
+        try host.checkHandMadeSettings(as: .server)
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
 

@@ -12,7 +12,7 @@ extension HostPlan {
 
     /// - Parameter choice: Where the last member puts the data; nil for where it came from.
     package static func leave(to choice: K3sDatastore? = nil, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
-        if host.isStoreOnly { return try leaveAsStoreOnly(on: host) }
+        if host.state.role == .storeOnly { return try leaveAsStoreOnly(on: host) }
         if let plan = try leaveAfterStoreOnly(to: choice, on: host) { return plan }
 
         let state = host.state

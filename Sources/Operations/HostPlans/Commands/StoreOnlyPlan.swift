@@ -38,7 +38,7 @@ extension HostPlan {
 
         var plan = HostPlan()
         plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and writes no backups")
-        let old: StoreFacts.Member? = store.others.first(where: \.isStoreOnly)
+        let old: StoreFacts.Member? = store.storeOnlyMember
         if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the join code is used") }
         plan.summary += warningsOfStoreOnly
         plan.steps = [.inviteStoreOnly(replacing: old?.id, seconds: seconds)]
@@ -49,7 +49,7 @@ extension HostPlan {
     /// removed first, so an interruption leaves a cluster of servers.
     static func leaveAfterStoreOnly(to choice: K3sDatastore?, on host: HostFacts) throws(PlanRefusal) -> HostPlan? {
         guard let store = host.store, !store.isCopy, store.own?.isLearner == false, store.hasQuorum,
-            let third = store.others.first(where: \.isStoreOnly), store.otherServers.count(where: { !$0.isLearner }) < 2
+            let third = store.storeOnlyMember, store.otherServers.count(where: { !$0.isLearner }) < 2
         else { return nil }
 
         var after: HostFacts = host
@@ -78,17 +78,17 @@ extension HostPlan {
             return try setup(request, on: host)
         }
 
-        let isServer = host.isK3sAttached || (state.isSetUp && !host.isStoreOnly)
+        let isServer = host.isK3sAttached || (state.isSetUp && state.role == .server)
         guard !isServer else {
             throw PlanRefusal(
                 "this host is set up as a server, and a store-only member needs a machine of its own. Use another "
                     + "machine, or run `martletctl leave` here first")
         }
-        try host.checkHandMadeSettings(asStoreOnly: true)
+        try host.checkHandMadeSettings(as: .storeOnly)
         try host.checkStoreDisk()
 
         let request: SetupRequest = PendingJoin(on: host).map { request.completed(by: $0.request) } ?? request
-        var member = try MemberSettings(request, isShared: true, isStoreOnly: true, on: host)
+        var member = try MemberSettings(request, isShared: true, role: .storeOnly, on: host)
         member.forgetBackups()
 
         var plan = HostPlan()
@@ -100,7 +100,7 @@ extension HostPlan {
         if !isResumed {
             // The member that this code replaces may still run here.
             var successor: HostFacts = host
-            if host.isStoreOnly { successor.store = nil }
+            if state.role == .storeOnly { successor.store = nil }
             try check(invitation, for: member, on: successor)
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
         }
@@ -148,7 +148,7 @@ extension HostPlan {
         try HostGoal.checkURLs(of: request)
 
         let completed: SetupRequest = request.completed(by: SetupRequest(savedOn: host))
-        let member = try MemberSettings(completed, isShared: true, isStoreOnly: true, on: host)
+        let member = try MemberSettings(completed, isShared: true, role: .storeOnly, on: host)
 
         var plan = HostPlan()
         var changes: [Step] = host.writing(.record, host.recordOfStoreOnly(completed).text) + member.steps
@@ -207,7 +207,7 @@ extension HostPlan {
 extension HostFacts {
     /// Throws on a store-only host. `restore` calls this before it looks for backups, because such a host has none.
     package func checkNotStoreOnly() throws(PlanRefusal) {
-        guard isStoreOnly else { return }
+        guard state.role == .storeOnly else { return }
         throw PlanRefusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")
     }
 

@@ -99,12 +99,6 @@ package struct HostFacts: Sendable {
 
     package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
-    /// True if this host's member is store-only, and no command is making a server of it.
-    package var isStoreOnly: Bool {
-        if case .joined = state.progress { return false }
-        return record?.isStoreOnly == true
-    }
-
     /// The location to which the member sends its backups; nil unless a command has set up this host.
     package var backupLocation: String? {
         record.map { record in settings[Settings.location].flatMap { $0.isEmpty ? nil : $0 } ?? record.backupLocation }
@@ -195,6 +189,8 @@ package struct StoreFacts: Sendable {
     package var others: [Member] = []
     /// The other members that may run k3s.
     package var otherServers: [Member] { others.filter { !$0.isStoreOnly } }
+    /// The other member that is store-only. A cluster has at most one, except while it is being replaced.
+    var storeOnlyMember: Member? { others.first(where: \.isStoreOnly) }
     /// True if a majority has confirmed the members. Otherwise they are from this host's disk.
     package var hasQuorum = false
     /// Nil unless this member serves.

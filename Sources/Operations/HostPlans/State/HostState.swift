@@ -29,6 +29,14 @@ package struct HostState: Equatable, Sendable {
         case copy
     }
 
+    /// What the host does for its cluster.
+    package enum Role: Equatable, Sendable {
+        /// The host may run k3s and write backups. A host that is not set up has this role too.
+        case server
+        /// The host only votes and keeps the data, and no command is making a server of it.
+        case storeOnly
+    }
+
     /// The command that is under way.
     package enum Progress: Equatable, Sendable {
         case idle
@@ -65,6 +73,7 @@ package struct HostState: Equatable, Sendable {
         case left
     }
 
+    package let role: Role
     package let holder: Holder
     package let membership: Membership
     package let progress: Progress
@@ -78,8 +87,15 @@ package struct HostState: Equatable, Sendable {
         holder = Self.holder(of: host)
         membership = Self.membership(of: host.store)
         progress = Self.progress(mark, k3s: host.k3s)
+        role = Self.role(of: host, progress: progress)
         isSetUp = host.files[.record] != nil
         awaitsServers = mark == .importingEtcd(isShared: true)
+    }
+
+    private static func role(of host: HostFacts, progress: Progress) -> Role {
+        // Only a server's join reaches this point. The record may still have the host's earlier role.
+        if case .joined = progress { return .server }
+        return host.record?.isStoreOnly == true ? .storeOnly : .server
     }
 
     private static func membership(of store: StoreFacts?) -> Membership {

@@ -19,7 +19,9 @@ struct MemberSettings {
     private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name, Settings.storeOnly]
 
     /// - Parameter isShared: True if other hosts must reach the member, even if they could not so far.
-    init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFacts) throws(PlanRefusal) {
+    init(_ request: SetupRequest, isShared: Bool, role: HostState.Role = .server, on host: HostFacts)
+        throws(PlanRefusal)
+    {
         self.host = host
         storeTarget = host.disks.storeTarget
         name = request.name ?? host.settings[Settings.name] ?? host.hostName
@@ -28,12 +30,12 @@ struct MemberSettings {
         }
 
         address = try Self.address(request.address, isShared: isShared, on: host)
-        metrics = isStoreOnly ? nil : MetricsPort(on: host)
+        metrics = role == .server ? MetricsPort(on: host) : nil
 
         own = host.ownSettings
         own[MetricsPort.setting] = metrics.map { _ in MetricsPort.memberURL }
         own[Settings.name] = name
-        own[Settings.storeOnly] = isStoreOnly ? address : nil
+        own[Settings.storeOnly] = role == .storeOnly ? address : nil
 
         let listened = address.map { $0.contains(":") ? "::" : "0.0.0.0" } ?? "localhost"
         own["ETCD_LISTEN_CLIENT_URLS"] = MemberURL.make(listened, port: 2379) + "," + HostPath.socket
@@ -46,7 +48,7 @@ struct MemberSettings {
         let hasOwnTimers = host.handMade.contains { file in
             Settings.clusterTimers.keys.contains { file.settings[$0] != nil }
         }
-        if address != nil, !hasOwnTimers, !isStoreOnly { own = Settings(Settings.clusterTimers).overridden(by: own) }
+        if address != nil, !hasOwnTimers, role == .server { own = Settings(Settings.clusterTimers).overridden(by: own) }
     }
 
     var peerURL: String { MemberURL.make(address ?? "localhost", port: 2380) }

@@ -15,7 +15,7 @@ extension HostPlan {
         guard !store.hasQuorum else { return nil }
 
         try host.checkHandMadeSettings()
-        var member = try MemberSettings(request, isShared: true, isStoreOnly: host.isStoreOnly, on: host)
+        var member = try MemberSettings(request, isShared: true, role: host.state.role, on: host)
         let recorded = store.own.flatMap { MemberURL.host(of: $0.peerURL) }.flatMap {
             MemberURL.isLoopback($0) ? nil : $0
         }

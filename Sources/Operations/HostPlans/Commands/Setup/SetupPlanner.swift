@@ -10,7 +10,7 @@ extension HostPlan {
     static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
-        if host.isStoreOnly { return try setupStoreOnly(request, on: host) }
+        if host.state.role == .storeOnly { return try setupStoreOnly(request, on: host) }
         var planner = SetupPlanner(try HostGoal(request, on: host))
         return planner.makePlan()
     }
