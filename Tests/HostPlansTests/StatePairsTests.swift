@@ -94,7 +94,11 @@ import Testing
             var host = start
             // Only the second half of `join` and `restore` can throw.
             do { try host.run(plan.steps) } catch { Issue.record(error, note) }
-            #expect(host.found.state.progress == .idle, note)
+
+            let owesTrial =
+                start.found.state.hasUntriedBackups || SetupRequest(savedOn: start.found).backupLocation != nil
+            let staysUntried = owesTrial && Self.commands[index].name == "invite"
+            #expect(host.found.state.progress == (staysUntried ? .untried : .idle), note)
             let kept = [host.stored, host.sqlite, host.etcd] + host.aside
             #expect([start.stored, start.sqlite, start.etcd].allSatisfy { $0 == nil || kept.contains($0) }, note)
         }

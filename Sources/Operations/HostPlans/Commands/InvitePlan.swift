@@ -43,23 +43,31 @@ extension HostPlan {
         request.isGrowing = true
         request.address = address
         request.electionTimers = electionTimers
-        var plan = try setupWithoutSaving(request, on: expected)
-        let changesHost = plan.steps.contains(.mark(.changing))
-        let preparation: [Step] = changesHost ? plan.steps.filter { $0 != .mark(nil) } : []
+        let goal = try HostGoal(request, on: expected)
+        var planner = SetupPlanner(goal)
+        var plan = planner.makePreparation()
+        let preparation = plan.steps
 
         if forcesNewCluster {
             plan.describeForcedCluster(without: store.others)
-            plan.steps = [.mark(.changing), .startMember(.forceNewCluster)] + preparation
+            plan.steps = [.mark(host.state.markOfChange), .startMember(.forceNewCluster)] + preparation
             plan.steps.append(.invite(replacing: nil, seconds: seconds))
         } else {
             plan.describeNewServer(replacing: predecessors.first, in: store, on: host)
             plan.steps = preparation + [.invite(replacing: predecessors.first?.id, seconds: seconds)]
         }
 
-        // The marker stays until the join code exists.
-        let hasMarker = host.state.progress != .idle || plan.steps.count > 1
-        if hasMarker { plan.steps.append(.mark(nil)) }
-        plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
+        // The marker stays until the join code exists. This command runs no trial restore, so that an outage of the
+        // backup location cannot keep the cluster from growing. A saved location is that of an interrupted `setup`.
+        let hasMarker = host.state.progress != .idle || forcesNewCluster || !preparation.isEmpty
+        if host.state.hasUntriedBackups || goal.request.backupLocation != nil {
+            plan.tell("backups", "have not passed a trial restore. Afterwards, run: martletctl setup")
+            plan.steps.append(.mark(.trying))
+        } else if hasMarker {
+            plan.steps.append(.mark(nil))
+        }
+
+        plan.save(goal.request, on: host)
         return plan
     }
 

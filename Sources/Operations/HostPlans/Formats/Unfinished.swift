@@ -17,6 +17,8 @@ package enum Unfinished: Equatable, Sendable {
     case bootstrapping
     /// The services may run with other settings than their files have.
     case changing
+    /// As `changing`, on a host whose backups have passed no trial restore. Earlier releases read it as `changing`.
+    case changingUntried
     /// As `changing`, and the user has chosen the store's data over those of a reinstalled k3s.
     case adopting
     /// All services run, but no trial restore has passed.
@@ -42,6 +44,7 @@ package enum Unfinished: Equatable, Sendable {
             .restoring(command: detail), .restored, .leaving, .left, .adopting,
             .importingEtcd(isShared: detail == "shared"), .leavingEtcd(member: UInt64(detail) ?? 0),
             .returning(K3sDatastore(rawValue: detail) ?? .etcd),
+            detail == "untried" ? .changingUntried : .changing,
         ]
         self = all.first { $0.name == lines.first } ?? .changing
     }
@@ -50,6 +53,7 @@ package enum Unfinished: Equatable, Sendable {
         switch self {
         case .joining(let detail), .joined(let detail), .restoring(let detail): "\(name)\n\(detail)\n"
         case .importingEtcd(isShared: true): "\(name)\nshared\n"
+        case .changingUntried: "\(name)\nuntried\n"
         case .leavingEtcd(let member): "\(name)\n\(member)\n"
         case .returning(let datastore): "\(name)\n\(datastore.rawValue)\n"
         default: name + "\n"
@@ -64,7 +68,7 @@ package enum Unfinished: Equatable, Sendable {
         case .returning: "returning"
         case .emptying: "emptying"
         case .bootstrapping: "founding"
-        case .changing: "changing"
+        case .changing, .changingUntried: "changing"
         case .adopting: "adopting"
         case .trying: "trying"
         case .joining: "joining"

@@ -81,6 +81,8 @@ package struct HostState: Equatable, Sendable {
     package let isSetUp: Bool
     /// True during the import of an etcd whose other servers are about to join.
     let awaitsServers: Bool
+    /// True if an earlier `setup` has not passed its trial restore.
+    let hasUntriedBackups: Bool
 
     init(_ host: HostFacts) {
         let mark = host.files[.unfinished].map { Unfinished(text: $0) }
@@ -90,7 +92,11 @@ package struct HostState: Equatable, Sendable {
         role = Self.role(of: host, progress: progress)
         isSetUp = host.files[.record] != nil
         awaitsServers = mark == .importingEtcd(isShared: true)
+        hasUntriedBackups = mark == .trying || mark == .changingUntried
     }
+
+    /// The marker for a change of the settings. It keeps the note of untried backups.
+    var markOfChange: Unfinished { hasUntriedBackups ? .changingUntried : .changing }
 
     private static func role(of host: HostFacts, progress: Progress) -> Role {
         // Only a server's join reaches this point. The record may still have the host's earlier role.
@@ -132,7 +138,7 @@ package struct HostState: Equatable, Sendable {
         switch mark {
         case nil: .idle
         case .trying: .untried
-        case .changing: .changing
+        case .changing, .changingUntried: .changing
         case .adopting: .adopting
         case .emptying: .emptying
         case .bootstrapping: .bootstrapping

@@ -38,20 +38,23 @@ extension SetupPlanner {
         steps += goal.transfer?.advice.map { .report($0) } ?? []
         if goal.isOneOfSeveral, hasChanges { steps += goal.elections.advice.map { .report($0) } }
         if goal.leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
-        return steps + backupChecks(hasChanges: hasChanges) + advice.map { .report(Line("", $0)) }
+        return steps
     }
 
-    private func backupChecks(hasChanges: Bool) -> [Step] {
+    var removingLeftovers: [Step] { host.removing([.inheritance, .invitation]) }
+    var adviceSteps: [Step] { advice.map { .report(Line("", $0)) } }
+
+    func backupChecks(hasChanges: Bool) -> [Step] {
         let settings = goal.member.effective
-        let leftovers = host.removing([.inheritance, .invitation])
+        let leftovers = removingLeftovers
         // An outage of the backup location must not keep a cluster from growing or from being restored. So only a plain
         // `setup` runs the trial restore.
-        guard goal.situation.isInherited || goal.request.isGrowing else {
+        guard goal.situation.isInherited else {
             return (hasChanges ? [.mark(.trying)] : []) + leftovers + [.trialRestore(settings.shared), .mark(nil)]
         }
 
         // A joining host gets a bucket's credentials only with the data, so it could not test the bucket earlier.
-        let isUntried = goal.situation.isInherited && settings.hasBucket
+        let isUntried = settings.hasBucket
         return [.mark(nil)] + leftovers + (isUntried ? [.checkBucket(settings.shared, mayFail: true)] : [])
     }
 

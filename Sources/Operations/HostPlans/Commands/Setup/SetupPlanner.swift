@@ -7,7 +7,8 @@ extension HostPlan {
     }
 
     /// Returns the plan of `setup` without the steps that save its flags.
-    static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
+    private static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan
+    {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
         if host.state.role == .storeOnly { return try setupStoreOnly(request, on: host) }
@@ -45,6 +46,26 @@ struct SetupPlanner {
     }
 
     mutating func makePlan() -> HostPlan {
+        let changes = planChanges()
+        let hasChanges = !changes.isEmpty
+
+        plan.steps = probes + changes + verification(hasChanges: hasChanges)
+        plan.steps += backupChecks(hasChanges: hasChanges) + adviceSteps
+        return plan
+    }
+
+    /// Returns the part of `invite` that prepares this host for other members. It has no steps if the host is prepared
+    /// already. Otherwise it leaves its marker in place.
+    mutating func makePreparation() -> HostPlan {
+        let changes = planChanges()
+        guard !changes.isEmpty else { return plan }
+
+        plan.steps = probes + changes + verification(hasChanges: true) + removingLeftovers + adviceSteps
+        return plan
+    }
+
+    /// Returns the steps that change the host, and describes them in the plan.
+    private mutating func planChanges() -> [Step] {
         let changes: [Step] =
             switch goal.situation {
             case .empty: beginEmpty()
@@ -57,8 +78,7 @@ struct SetupPlanner {
             }
 
         if !changes.isEmpty { describeChanges() }
-        plan.steps = probes + changes + verification(hasChanges: !changes.isEmpty)
-        return plan
+        return changes
     }
 
     // MARK: The situations
@@ -134,7 +154,7 @@ struct SetupPlanner {
     private var markOfChange: Unfinished {
         let isDetached = !host.isK3sAttached || host.hasK3sOwnData
         if goal.request.startsAfresh == false, isDetached { return .adopting }
-        return goal.state.progress == .adopting ? .adopting : .changing
+        return goal.state.progress == .adopting ? .adopting : goal.state.markOfChange
     }
 
     private var memberNeedsStart: Bool {
