@@ -20,4 +20,26 @@ import Testing
             #expect(host.after { try .setup(SetupRequest(), on: $0) }.found.state.progress == .idle)
         }
     }
+
+    @Test(
+        "a cluster grows only with elections",
+        arguments: [
+            (["leader-elect=false"], true), (["--leader-elect=0"], true), (["leader-elect"], false),
+            (["leader-elect=false", "leader-elect=true"], false), (["leader-elect-retry-period=2s"], false),
+        ])
+    func elections(arguments: [String], isRefused: Bool) {
+        func configured(_ host: ModelHost) -> ModelHost {
+            host.changed {
+                for argument in arguments { $0.set("kube-scheduler-arg", argument, in: K3sFacts.unitOrigin) }
+            }
+        }
+
+        #expect(((try? invite(configured(.single))) == nil) == isRefused)
+
+        let joiner = configured(PlanTableTests.invited).found
+        #expect(((try? HostPlan.join(ModelHost.invitation, SetupRequest(), on: joiner)) == nil) == isRefused)
+
+        #expect((try? invite(configured(.single).changed { $0.set("disable-scheduler", "true") })) != nil)
+        #expect((try? invite(configured(PlanTableTests.oneOfTwo), replacing: "pi2")) != nil)
+    }
 }

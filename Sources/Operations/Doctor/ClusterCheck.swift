@@ -155,6 +155,7 @@ package struct ClusterCheck {
             var servers = ServerCheck(host: found)
             try await servers.read(through: fetched.client)
             verdict.add(servers.findings)
+            verdict.add(ElectionCheck(host: found, records: servers.records).findings)
         }
 
         guard scansObjects else { return verdict.skip([ObjectCheck.rule], "whether the objects can be decoded") }

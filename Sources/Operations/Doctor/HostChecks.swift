@@ -8,7 +8,7 @@ import MartletTransport
 /// notes, because the operator may have other means, and scripts rely on the exit code.
 struct HostChecks {
     static let rules: [Rule] =
-        [.noBackup, .openPort, .notEnabled, .k3sElsewhere] + ServerCheck.rules + LocationChecks.rules
+        [.noBackup, .openPort, .notEnabled, .k3sElsewhere, .electionsOff] + ServerCheck.rules + LocationChecks.rules
 
     let cluster: ClusterReport
     /// Nil unless the examined endpoints lead to this host's service.

@@ -38,6 +38,9 @@ extension HostPlan {
             throw PlanRefusal("the cluster has its majority: replace one member at a time")
         }
 
+        // A replacement does not make the cluster larger, and may be urgent.
+        if replaced == nil { try checkGrowth(of: store, on: host) }
+
         // `setup` prepares this host for other members. If it would change nothing, its checks are skipped too.
         var request = SetupRequest()
         request.isGrowing = true
@@ -88,6 +91,12 @@ extension HostPlan {
 
         try host.checkNoCopy()
         return store
+    }
+
+    /// Throws if the cluster cannot take a further server.
+    private static func checkGrowth(of store: StoreFacts, on host: HostFacts) throws(PlanRefusal) {
+        let names = store.otherServers.map(\.name)
+        try host.checkElectionsAreOn(beside: store.contents?.servers.filter { names.contains($0.name) } ?? [])
     }
 
     /// Throws unless the user has declared every other member lost, and none of them responds.

@@ -50,6 +50,7 @@ extension HostPlan {
                 try invitation.checkElections(on: host)
             }
             try check(invitation, for: member, on: host)
+            try host.checkElectionsAreOn(beside: [])
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
         }
 

@@ -73,6 +73,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case unfinished
     case addressLost = "address-lost"
     case k3sDown = "k3s-down"
+    case electionsOff = "elections-off"
     case restoreBlocked = "restore-blocked"
     case recoveryFileStale = "recovery-file-stale"
     case electionTimers = "election-timers"
@@ -93,6 +94,7 @@ package enum Rule: String, CaseIterable, Sendable {
             .recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .k3sSettingsChanged, .serverRecordIncomplete,
             .metricsPort:
             .host
+        case .electionsOff: .host
         default: .cluster
         }
     }
@@ -224,6 +226,7 @@ package enum Rule: String, CaseIterable, Sendable {
         case .addressLost:
             "This host does not have the address in its member's settings. It has "
                 + "[moved](../operating/cluster.md#a-new-address), or its disk is a copy."
+        case .electionsOff: "One of several servers has `leader-elect=false`, so two controllers act at once."
         case .k3sDown:
             "k3s is enabled, but is stopped, has been starting for five minutes, or keeps exiting."
         case .restoreBlocked: "A setting would make `martletctl restore` refuse."
