@@ -192,4 +192,11 @@ import Testing
         let refusal = #expect(throws: PlanRefusal.self) { try situation.plan(on: situation.host.found) }
         #expect(refusal?.checks == [.tryDirectory("/mnt/nas/martlet")])
     }
+
+    @Test func onlyAnImportOfEtcdNamesNewCertificates() throws {
+        for (host, isNamed) in [(ModelHost.onEtcd, true), (.onSQLite, false), (Self.moved, false)] {
+            let summary = try HostPlan.setup(SetupRequest(), on: host.found).summary
+            #expect(summary.contains { $0.text.contains("certificate issue") } == isNamed)
+        }
+    }
 }

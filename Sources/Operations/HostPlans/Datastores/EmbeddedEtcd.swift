@@ -16,6 +16,10 @@ extension SetupPlanner {
             "k3s", "\(version)on embedded etcd: stop it, import its data, and move that data aside. Pods keep running")
         plan.tell(
             "k3s", "its own snapshots stop, including those to S3. Its settings for etcd may stay, and have no effect")
+        plan.tell(
+            "clients",
+            "jobs that use the certificates in \(host.layout.k3sServer)/tls/etcd stop working. Give them new ones: "
+                + "martletctl certificate issue NAME --out-dir DIRECTORY --renew")
         if host.k3s.etcd?.alarms.contains(EtcdFacts.fullAlarm) == true {
             plan.tell("etcd", "is full. The store accepts writes again if the data fits into its own quota")
         }
