@@ -118,4 +118,17 @@ import Testing
         let stops = "on pi2:\n  systemctl disable --now k3s martlet\nThen run this on nas:\n  docker stop martlet\n"
         #expect(refusal?.description.contains(stops) == true)
     }
+
+    @Test func aThirdServerIsToldToRemoveADeadStoreOnlyMember() throws {
+        func invite(responding: [StoreFacts.Member]) throws -> [String] {
+            var host = ModelHost.member(beside: [Self.server, Self.nas]).found
+            host.responding = Set(responding.map(\.peerURL))
+            return try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: host).summary.map(\.topic)
+        }
+
+        let refusal = #expect(throws: PlanRefusal.self) { try invite(responding: [Self.server]) }
+        #expect(refusal?.description.hasSuffix("martletctl member remove nas") == true)
+        #expect(try invite(responding: [Self.nas]).contains("warning"))
+        #expect(try !invite(responding: [Self.server, Self.nas]).contains("warning"))
+    }
 }

@@ -54,6 +54,14 @@ struct JoinPlanTests {
         #expect(plan(servers: 2, hasThird: true, at: "https://h9:2380", asServer: true).next() == .add)
     }
 
+    @Test("a server that waits for a dead voter is told its name")
+    func deadVoter() {
+        var blocked = plan(down: [3])
+        blocked.longSilent = [MemberID(3)]
+        #expect(waits(blocked) && "\(blocked.next())".contains("(m3) does not respond"))
+        #expect(plan().next() == .add)
+    }
+
     @Test("a predecessor that runs is not removed at the join")
     func runningPredecessor() {
         #expect(plan(replacing: 3).next() == .add)

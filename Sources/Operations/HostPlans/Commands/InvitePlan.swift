@@ -97,6 +97,24 @@ extension HostPlan {
     private static func checkGrowth(of store: StoreFacts, on host: HostFacts) throws(PlanRefusal) {
         let names = store.otherServers.map(\.name)
         try host.checkElectionsAreOn(beside: store.contents?.servers.filter { names.contains($0.name) } ?? [])
+
+        guard let third = store.storeOnlyMember, votersBlockingGrowth(of: store, on: host).contains(third) else {
+            return
+        }
+        throw PlanRefusal(
+            "the store-only member does not respond, and no server can join while its vote is missing. Start it, or "
+                + "remove it first, because three servers do not need it: martletctl member remove \(third.title)")
+    }
+
+    /// Returns the voters that do not respond, if the cluster needs them to accept a further member. The running voters
+    /// must be a majority of the enlarged cluster.
+    private static func votersBlockingGrowth(of store: StoreFacts, on host: HostFacts) -> [StoreFacts.Member] {
+        let others = store.others.filter { !$0.isLearner }
+        let silent = others.filter { !host.responding.contains($0.peerURL) }
+
+        let runningCount = 1 + others.count - silent.count
+        let enlargedCount = others.count + 2
+        return runningCount > enlargedCount / 2 ? [] : silent
     }
 
     /// Throws unless the user has declared every other member lost, and none of them responds.
@@ -133,6 +151,13 @@ extension HostPlan {
         if let old, host.responding.contains(old.peerURL) {
             tell("store", "\(old.title) responds. It is removed, and stops, when its replacement has joined")
             question = "Replace \(old.title) anyway?"
+        }
+
+        if old == nil, let silent = Self.votersBlockingGrowth(of: store, on: host).first {
+            tell(
+                "warning",
+                "\(silent.title) does not respond, and the join waits for it. If it is lost, run instead: martletctl "
+                    + "invite --replace \(silent.title)")
         }
 
         let addsThirdServer = old == nil && store.otherServers.count == 1

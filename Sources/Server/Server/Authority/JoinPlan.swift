@@ -65,7 +65,18 @@ struct JoinPlan {
                     + "`martletctl member replace \(other.id)`")
         }
 
-        return makeRoomForLearner() ?? makeRoomForSuccessor() ?? .add
+        return makeRoomForLearner() ?? makeRoomForSuccessor() ?? waitForSilentVoter() ?? .add
+    }
+
+    /// Names the voter without which the leader would refuse the addition. Returns nil if there is none.
+    private func waitForSilentVoter() -> Step? {
+        guard let silent = table.members.first(where: { !$0.isLearner && longSilent.contains($0.id) }),
+            (try? MembershipChecks.add(new, situation)) == nil
+        else { return nil }
+
+        return .wait(
+            "unhealthy cluster: member \(silent.id) (\(silent.name)) does not respond. Start it. If it is lost, run "
+                + "`martletctl member remove \(silent.id)` on a server")
     }
 
     /// Why the new member's role does not fit the cluster; nil if it fits. A store-only member is useful only beside
