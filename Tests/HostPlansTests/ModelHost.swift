@@ -242,7 +242,7 @@ struct ModelHost: Sendable {
 
         // These steps only check, wait or print.
         case .tryDirectory, .claimRestore, .checkBucket, .sendTestMessage, .checkClosed, .trialRestore, .tryJoin,
-            .awaitVote, .report:
+            .awaitVote, .awaitMoved, .report:
             break
         }
     }

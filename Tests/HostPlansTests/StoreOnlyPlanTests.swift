@@ -131,4 +131,21 @@ import Testing
         #expect(try invite(responding: [Self.nas]).contains("warning"))
         #expect(try !invite(responding: [Self.server, Self.nas]).contains("warning"))
     }
+
+    @Test func aMovedMemberIsSoughtEvenWithAMajority() throws {
+        let host = ModelHost.member(beside: [Self.server, Self.nas])
+        var request = SetupRequest()
+        request.movedMembers = ["nas=10.0.0.22"]
+        var moved = Self.nas
+        moved.peerURL = "https://10.0.0.22:12380"
+
+        #expect(try HostPlan.setup(request, on: host.found).steps.last == .awaitMoved(moved))
+        let settings = host.after { try .setup(request, on: $0) }.found.settings
+        #expect(settings[Settings.movedMembers] == "nas=" + moved.peerURL)
+
+        // The recorded address is checked too, but needs no restart.
+        request.movedMembers = ["nas=10.0.0.9"]
+        let repeated = try HostPlan.setup(request, on: host.found)
+        #expect(repeated.change.isEmpty && repeated.commit.isEmpty && repeated.steps.last == .awaitMoved(Self.nas))
+    }
 }

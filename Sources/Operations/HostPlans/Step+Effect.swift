@@ -31,7 +31,7 @@ extension Step {
             .importSQLite, .importEtcd, .exportSQLite, .unblockSQLite, .unblockEtcd, .giveUpHistories:
             .reversible
         case .checkClosed, .checkK3s, .releaseFinalizers, .recordServer, .trialRestore, .invite, .inviteStoreOnly,
-            .report:
+            .awaitMoved, .report:
             .verifies
         }
     }

@@ -54,7 +54,7 @@ extension Step {
         case .tryDirectory, .checkBucket, .sendTestMessage, .tryJoin: .unneeded
         // These steps come after the changes, when nothing is rolled back any more.
         case .checkClosed, .checkK3s, .releaseFinalizers, .recordServer, .trialRestore, .invite, .inviteStoreOnly,
-            .report:
+            .awaitMoved, .report:
             .unneeded
 
         case .retireK3s, .blockSQLite, .blockEtcd, .exportEtcd, .removeFromEtcd, .startMemberAtNewAddress,

@@ -29,6 +29,8 @@ package enum Step: Equatable, Sendable {
     case startMemberAtNewAddress
     /// Restarts the member, and fails with the advice if it finds no majority soon. It then keeps running.
     case findMembers(advice: String)
+    /// Fails unless the cluster soon reaches this other member at its `peerURL`.
+    case awaitMoved(StoreFacts.Member)
     case startVolatileStore
     case moveAsideStore
     /// Makes `HostPath.data` a symlink to this directory.
@@ -117,6 +119,7 @@ extension Step {
         case .startMember(.join): "start the member, which joins the cluster"
         case .startMember(.forceNewCluster): "start the member, which removes the other members"
         case .findMembers: "reach the other members"
+        case .awaitMoved(let member): "reach \(member.title) at \(member.peerURL)"
         case .startVolatileStore: "start the volatile store for the Leases"
         case .moveAsideStore: "move \(HostPath.data) aside"
         case .placeStore(let directory): "make \(HostPath.data) a symlink to \(directory)"

@@ -1,4 +1,5 @@
 import Glibc
+import MartletDoctor
 import MartletHost
 import MartletHostPlans
 import MartletToolSupport
@@ -23,6 +24,20 @@ extension StepRunner {
         guard let serves else { throw CommandError.failure("no majority answers yet.\n\(advice)") }
         guard !serves else { return }
         throw CommandError.failure("the member has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
+    }
+
+    func awaitMoved(_ member: StoreFacts.Member) async throws {
+        let isReached: Bool? = try await poll(forSeconds: Self.searchSeconds) {
+            await MovedMemberCheck.isReached(member) ? true : nil
+        }
+
+        guard isReached == true else {
+            let remedy =
+                member.isContainer ? "recreate its container with that address" : "run `martletctl setup` there"
+            throw CommandError.failure(
+                "it does not respond there. Check the address, and \(remedy). This member keeps trying that address")
+        }
+        Line("store", "reaches \(member.title) at \(member.peerURL)").print()
     }
 
     /// Keeps two hosts from being restored at once. Each first listens on its peer port, and then tries the others'

@@ -117,6 +117,7 @@ final class StepRunner {
         case .startMember(let flag): try await startMember(flag)
         case .startMemberAtNewAddress: try await startMember(nil)
         case .findMembers(let advice): try await findMembers(advice: advice)
+        case .awaitMoved(let member): try await awaitMoved(member)
         case .startVolatileStore:
             try Program.run(["systemctl", "stop", Unit.volatileStore.rawValue])
             try await startAndWait(.volatileStore, seconds: Self.startSeconds)

@@ -62,7 +62,7 @@ extension HostFacts {
 
         // These steps change nothing that the plan of `setup` reads.
         case .makeDirectory, .tryDirectory, .prepareDirectory, .claimRestore, .checkBucket, .sendTestMessage, .tryJoin,
-            .checkClosed, .checkK3s, .releaseFinalizers, .trialRestore, .invite, .inviteStoreOnly, .report:
+            .checkClosed, .checkK3s, .releaseFinalizers, .trialRestore, .invite, .inviteStoreOnly, .awaitMoved, .report:
             break
 
         case .moveAsideK3s, .moveAsideK3sKeys, .moveAsideManifests, .moveAsideEtcd, .blockSQLite, .unblockSQLite,

@@ -61,7 +61,7 @@ extension Examination {
             let remedy =
                 isUnstarted
                 ? "\(first.id) has never started. Start it, or remove it:"
-                : "If its disk is lost, \(replacement(of: first)). Otherwise run on its host:"
+                : "If its disk is lost, \(replacement(of: first)). \(adviceIfMoved(first))Otherwise run on its host:"
             let command = isUnstarted ? "martletctl member remove \(first.id)" : "systemctl restart \(service)"
             add(
                 isAtRisk ? .critical : .warning, isAtRisk ? .quorumAtRisk : .memberDown, problem,
@@ -87,6 +87,12 @@ extension Examination {
             ? "run martletctl invite --replace \(silent.map(\.title).joined(separator: ",")) on this host"
             : "start one intact member once with --force-new-cluster and add the others again; without such a member, "
                 + "restore a backup"
+    }
+
+    /// The servers cannot find a store-only member that has moved at the same time as they have.
+    private func adviceIfMoved(_ member: ObservedMember) -> String {
+        guard isSetUp, member.isStoreOnly else { return "" }
+        return "If it runs at a new address, run martletctl setup --moved \(member.title)=ADDRESS on a server. "
     }
 
     private func replacement(of member: ObservedMember) -> String {

@@ -1,4 +1,4 @@
-/// The plan of `setup` for a member that reaches no majority, because its own or its peers' addresses have changed.
+/// The plan of `setup` for a member that must find its peers, because its own or their addresses have changed.
 extension HostPlan {
     /// Nil unless the member has to find the others before anything else can be done.
     static func move(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan? {
@@ -12,7 +12,8 @@ extension HostPlan {
         }
 
         let moved = try movedMembers(request.movedMembers, among: store.others)
-        guard !store.hasQuorum else { return nil }
+        let areAllRecorded = moved.allSatisfy(store.others.contains)
+        if store.hasQuorum, areAllRecorded { return nil }
 
         try host.checkHandMadeSettings()
         var member = try MemberSettings(request, isShared: true, role: host.state.role, on: host)
@@ -23,12 +24,18 @@ extension HostPlan {
         let differsFromMemberList = recorded != nil && recorded != member.address
         let hasMoved = differsFromSettings || differsFromMemberList
         guard hasMoved || !moved.isEmpty else { return nil }
-        if !moved.isEmpty { member.claim(Settings([Settings.movedMembers: moved])) }
+        if !moved.isEmpty {
+            let entries = moved.map { "\($0.name)=\($0.peerURL)" }
+            member.claim(Settings([Settings.movedMembers: entries.joined(separator: ",")]))
+        }
 
         var plan = HostPlan()
         let address = member.address ?? ""
-        if hasMoved { plan.tell("store", "this host has the new address \(address), and reaches no majority") }
+        if hasMoved, !store.hasQuorum {
+            plan.tell("store", "this host has the new address \(address), and reaches no majority")
+        }
         plan.tell("store", "start it as \(member.name) at \(address), and look for the other members")
+        if store.hasQuorum { plan.tell("", "While another member is missing, that restart pauses writes for seconds.") }
 
         let all = store.others.map { "\($0.name.isEmpty ? "NAME" : $0.name)=ADDRESS" }.joined(separator: ",")
         var advice =
@@ -55,11 +62,17 @@ extension HostPlan {
         return plan
     }
 
-    /// The value of `--moved-members` for entries of the form NAME=ADDRESS.
+    /// Returns the steps that check the outcome of `--moved`. Without a majority, `Step.findMembers` is that check.
+    static func awaitingMoved(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> [Step] {
+        guard let store = host.store, store.hasQuorum else { return [] }
+        return try movedMembers(request.movedMembers, among: store.others).map { .awaitMoved($0) }
+    }
+
+    /// Returns the members that entries of the form NAME=ADDRESS name, with their new peer URLs.
     private static func movedMembers(_ entries: [String], among others: [StoreFacts.Member]) throws(PlanRefusal)
-        -> String
+        -> [StoreFacts.Member]
     {
-        var parts: [String] = []
+        var moved: [StoreFacts.Member] = []
         for entry in entries {
             let words = entry.split(separator: "=").map { String($0) }
             guard words.count == 2, words[1] != "ADDRESS",
@@ -68,15 +81,17 @@ extension HostPlan {
             else { throw PlanRefusal("--moved takes each member's name and new address, such as store-1=10.0.0.21") }
 
             // After a power cut, the store's file may not have the name of a new member yet.
-            guard let other = others.first(where: { $0.name == words[0] }) ?? others.first(where: \.name.isEmpty) else {
+            guard var other = others.first(where: { $0.name == words[0] }) ?? others.first(where: \.name.isEmpty) else {
                 let names = others.map(\.title).joined(separator: ", ")
                 throw PlanRefusal("--moved: no other member is named \(words[0]); the others are: \(names)")
             }
 
             let port: Int = other.isStoreOnly ? MemberURL.port(of: other.peerURL) : 2380
-            parts.append("\(words[0])=\(MemberURL.make(words[1], port: port))")
+            other.name = words[0]
+            other.peerURL = MemberURL.make(words[1], port: port)
+            moved.append(other)
         }
-        return parts.joined(separator: ",")
+        return moved
     }
 }
 

@@ -2,6 +2,7 @@ extension HostPlan {
     /// The plan of `setup`. On a host that has all that is asked for, it only checks.
     package static func setup(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         var plan = try setupWithoutSaving(request, on: host)
+        plan.steps += try awaitingMoved(request, on: host)
         plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
         return plan
     }
