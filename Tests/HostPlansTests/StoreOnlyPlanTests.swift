@@ -148,4 +148,15 @@ import Testing
         let repeated = try HostPlan.setup(request, on: host.found)
         #expect(repeated.change.isEmpty && repeated.commit.isEmpty && repeated.steps.last == .awaitMoved(Self.nas))
     }
+
+    @Test func theServersJudgeTheExpiryOfItsCode() throws {
+        var host = PlanTableTests.invited.found
+        host.now = Self.invitation.expiry + 7200
+        let first = try HostPlan.join(Self.invitation, SetupRequest(), on: host).steps.first
+        #expect(first == .tryJoin(token: Self.invitation.token, name: "pi1", peerURL: "https://10.0.0.1:2380"))
+
+        host.responding = []
+        let refusal = #expect(throws: PlanRefusal.self) { try HostPlan.join(Self.invitation, SetupRequest(), on: host) }
+        #expect(refusal?.description.contains("has expired") == true)
+    }
 }

@@ -61,7 +61,8 @@ final class ManagedHost {
         starts += 1
         process = try ChildProcess(
             [try Binaries.martlet(), "--data-dir", data, "--store-only", "127.0.0.1:\(port + 1)", "--join", code]
-                + arguments, output: path("log-\(starts)"), errors: path("log-\(starts)"))
+                + arguments, environment: try environment(), output: path("log-\(starts)"),
+            errors: path("log-\(starts)"))
     }
 
     var isRunning: Bool { process != nil && process?.exitStatus == nil }

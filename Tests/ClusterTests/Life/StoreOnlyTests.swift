@@ -49,6 +49,19 @@ extension ClusterTests {
             #expect(nas.isRunning)
         }
 
+        @Test("a clock that is ahead does not make a new code expire")
+        func clock() async throws {
+            try nas.setClock(daysAhead: 1)
+            try nas.launchContainer(try await a.token("token create --store-only"))
+            try await nas.waitUntilVoting()
+            try await eventually("it is removed") { try await self.a.run("member remove store-only").exitStatus == 0 }
+            nas.kill()
+
+            try nas.launchContainer(try await a.token("token create --store-only"))
+            try await nas.waitUntilVoting()
+            #expect(nas.log.contains("moved the old data aside"))
+        }
+
         @Test("its full disk raises no alarm at the servers, and its frozen disk delays no write", .needsMounts)
         func disk() async throws {
             let folder = try TestDirectory("store-only")
@@ -92,6 +105,15 @@ extension ClusterTests {
             try nas.launchContainer(first)
             try await awaitWaiting()
             nas.kill()
+
+            // Only the servers' clocks decide whether a code has expired.
+            let brief = try await a.token("token create --store-only --ttl 1s")
+            try await Task.sleep(for: .seconds(2))
+            try nas.launchContainer(brief)
+            try await awaitWaiting()
+            #expect(nas.log.contains("the token has expired"))
+            nas.kill()
+
             let second = try await a.token("token create --store-only")
             try nas.launchContainer(second)
             try await nas.waitUntilVoting()

@@ -129,8 +129,12 @@ extension HostPlan {
             throw PlanRefusal("this host is in a cluster with \(others): run `martletctl leave` first")
         }
 
-        if host.now > invitation.expiry {
-            throw PlanRefusal("the join code has expired, or this host's clock is ahead: run `martletctl invite` again")
+        // A store-only member works with a wrong clock, unlike k3s. So the servers judge its code, in `Step.tryJoin`.
+        let reachesMember = invitation.peerURLs.contains(where: host.responding.contains)
+        let isJudgedByServers = invitation.isStoreOnly && reachesMember
+        if host.now > invitation.expiry, !isJudgedByServers {
+            let command = invitation.isStoreOnly ? "martletctl invite --store-only" : "martletctl invite"
+            throw PlanRefusal("the join code has expired, or this host's clock is ahead: run `\(command)` again")
         }
         if let secret = host.k3s.handMadeSecret, let hint = invitation.tokenHint, Invitation.hint(of: secret) != hint {
             throw host.refusalOfHandMadeToken
@@ -141,7 +145,7 @@ extension HostPlan {
                     + "from `martletctl invite --replace \(member.name)`")
         }
 
-        guard invitation.peerURLs.contains(where: host.responding.contains) else {
+        guard reachesMember else {
             let urls = invitation.peerURLs.joined(separator: ", ")
             throw PlanRefusal("no member responds at \(urls): open the ports 2379 and 2380 between the hosts")
         }

@@ -112,20 +112,37 @@ final class Joining {
             if failures.allSatisfy({ $0.code == .unauthenticated }) {
                 throw refusal("the token is not for the cluster that responds, or a clock is wrong: \(reasons)")
             }
-            if token.isExpired, !pki.isEnrolled {
+            if await shouldGiveUp(on: urls) {
                 throw refusal("\(token.expiryText(clock: "this machine's clock")): \(reasons)")
             }
             guard isPatient else { throw Failure(response: .unanswered(reasons)) }
 
             if reasons != logged {
-                let advice =
+                var advice =
                     "if this persists, run `martletctl doctor` at another member. If the members' addresses have "
                     + "changed, create a new token"
+                if token.isExpired { advice += ". By this machine's clock, the token has expired" }
                 logger.warning(
                     "waiting to join the cluster", metadata: ["reason": "\(reasons)", "advice": "\(advice)"])
             }
             logged = reasons
             try await Task.pause(for: Self.pause)
         }
+    }
+
+    /// Returns whether the token seems to have expired, and no member is there to judge that. This machine's clock may
+    /// be wrong, so a running member always decides. A container keeps trying, because nothing would start it again.
+    private func shouldGiveUp(on urls: [ServerURL]) async -> Bool {
+        guard token.isExpired, !pki.isEnrolled, !configuration.isInContainer else { return false }
+
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        for url in urls {
+            let channel = try? await OutgoingChannel.connect(to: url.address, on: loop, timeout: JoinTrial.dialTime) {
+                _ in
+            }
+            channel?.close(promise: nil)
+            if channel != nil { return false }
+        }
+        return true
     }
 }

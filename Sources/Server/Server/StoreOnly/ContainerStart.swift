@@ -26,8 +26,8 @@ struct ContainerStart {
             await wait("the volume has no data, and --join is not given. \(remedy)")
         }
 
-        let isNewValidCode: Bool = token.member != pki.joinedAs && !token.isExpired
-        guard isNewValidCode, try pki.isEnrolled || hasData else { return }
+        // The servers judge the code's expiry, because this machine's clock may be wrong.
+        guard token.member != pki.joinedAs, try pki.isEnrolled || hasData else { return }
         if let objection = try await objection(to: token) {
             return logger.warning(
                 "the new code is not used, and the old data stays. To try again, restart the container",
