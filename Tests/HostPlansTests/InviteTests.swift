@@ -42,4 +42,13 @@ import Testing
         #expect((try? invite(configured(.single).changed { $0.set("disable-scheduler", "true") })) != nil)
         #expect((try? invite(configured(PlanTableTests.oneOfTwo), replacing: "pi2")) != nil)
     }
+
+    @Test func aNameWinsUnlessAnotherMemberHasThatID() {
+        let named = StoreFacts.Member(id: 7, name: "db2", peerURL: "https://10.0.0.7:2380")
+        let numbered = StoreFacts.Member(id: 0xdb2, name: "pi8", peerURL: "https://10.0.0.8:2380")
+
+        #expect([ModelHost.partner, named].matching("db2") == [named])
+        #expect([named, numbered].matching("db2") == [numbered])
+        #expect([named, numbered].matching("db3") == [])
+    }
 }

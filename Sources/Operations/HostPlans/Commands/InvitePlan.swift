@@ -171,7 +171,7 @@ extension HostPlan {
     private static func predecessor(
         _ name: String, in store: StoreFacts, on host: HostFacts
     ) throws(PlanRefusal) -> StoreFacts.Member? {
-        if let old = store.others.first(where: { $0.title == name || $0.id == UInt64(name, radix: 16) }) { return old }
+        if let old = store.others.matching(name).first { return old }
         if store.own?.name == name { throw PlanRefusal("\(name) is this host: run the command on a member that stays") }
 
         // After a power cut, the store's file may not have the name of a new member yet.

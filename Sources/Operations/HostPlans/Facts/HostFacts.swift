@@ -206,6 +206,14 @@ package struct StoreFacts: Sendable {
     package init() {}
 }
 
+extension [StoreFacts.Member] {
+    /// Returns the member whose ID is this word in hexadecimal, or else the members that have it as their name.
+    package func matching(_ word: String) -> [StoreFacts.Member] {
+        if let member = first(where: { $0.id == UInt64(word, radix: 16) }) { return [member] }
+        return filter { $0.title == word }
+    }
+}
+
 /// Identifies the Kubernetes cluster in a datastore or a backup.
 package struct ClusterFacts: Equatable, Sendable {
     /// The UID of the namespace `kube-system`; nil for data without that namespace.

@@ -3,6 +3,7 @@ import Glibc
 import MartletClient
 import MartletEtcdAPI
 import MartletHost
+import MartletHostPlans
 import MartletPeers
 import MartletPrimitives
 import MartletToolSupport
@@ -86,8 +87,8 @@ struct MemberReplaceCommand: AsyncParsableCommand {
         try token.check()
 
         let (id, response) = try await global.session { client in
-            let members = try await client.memberList(isLinearizable: true).members
-            let found = members.filter { $0.name == name && !name.isEmpty || $0.id == UInt64(name, radix: 16) }
+            let members = try await client.memberList(isLinearizable: true).facts
+            let found = members.matching(name)
             guard found.count == 1 else {
                 let problem =
                     "\(found.isEmpty ? "no" : "more than one") member is named \(GoText.quoted(name)): see `member list`"

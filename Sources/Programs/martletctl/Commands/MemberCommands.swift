@@ -1,6 +1,8 @@
 import ArgumentParser
 import MartletClient
 import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
 import MartletToolSupport
 import MartletTransport
 
@@ -89,22 +91,23 @@ struct MemberRemoveCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        let id = try await idOfName() ?? memberID(words)
+        guard words.count == 1 else { throw CommandError.badArguments("member ID is not provided") }
         let printer = try global.printer()
-        let response = try await global.session { client in try await client.memberRemove(id: id) }
+
+        let (id, response) = try await global.session { client in
+            let id = try await resolveMember(through: client)
+            return (id, try await client.memberRemove(id: id))
+        }
         Output.write(
             try printer.memberChange(response, response.header, response.members, member: id, change: "removed from"))
     }
 
-    /// Looks up the argument as a member's name. Returns nil if the argument is a valid ID, or if it is not the name of
-    /// exactly one member.
-    private func idOfName() async -> UInt64? {
-        guard words.count == 1, !words[0].isEmpty, UInt64(words[0], radix: 16) == nil else { return nil }
-        let members: [Etcdserverpb_Member]? = try? await global.session {
-            try await $0.memberList(isLinearizable: false).members
-        }
-        let named: [UInt64] = (members ?? []).filter { $0.name == words[0] }.map(\.id)
-        return named.count == 1 ? named[0] : nil
+    /// Returns the ID of the member that the argument names. An argument that matches no single member is read as an
+    /// ID, so that the errors are those of etcdctl.
+    private func resolveMember(through client: EtcdClient) async throws -> UInt64 {
+        let members = try? await client.memberList(isLinearizable: false).facts
+        let found = members?.matching(words[0]) ?? []
+        return try found.count == 1 ? found[0].id : memberID(words)
     }
 }
 
