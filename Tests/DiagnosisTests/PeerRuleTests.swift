@@ -34,4 +34,23 @@ struct PeerRuleTests {
         let found = try #require(finding("connection error: timed out", responds: true))
         #expect(found.rule == "peers-apart" && found.remedy.contains("firewall"))
     }
+
+    @Test(
+        "only the member that the leader names is catching up",
+        arguments: [("3", "catching-up"), ("2", "quorum-at-risk")])
+    func catchingUp(id: String, rule: String) {
+        var report = MemberReport()
+        report.leader = "1"
+        report.peersCatchingUp = [id]
+
+        var cluster = ClusterReport()
+        cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
+        cluster.members[0].report = report
+        cluster.members[0].responds = true
+        cluster.members[1].responds = true
+
+        var examination = Examination(cluster)
+        examination.checkCluster()
+        #expect(examination.findings.map(\.rule) == [rule])
+    }
 }

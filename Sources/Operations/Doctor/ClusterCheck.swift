@@ -31,6 +31,11 @@ package struct ClusterCheck {
         self.scansObjects = scansObjects
     }
 
+    /// Nil unless the examined member is on this machine, and its cluster has join tokens.
+    private var ownDataDirectory: String? {
+        host?.record == nil ? nil : HostPath.data
+    }
+
     package func run() async throws -> Verdict {
         let global = self.global
         async let endpoints = EndpointCheck.findings(global)
@@ -40,8 +45,10 @@ package struct ClusterCheck {
         let split = try await comparison
 
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
-        // If this host's member is reported as unreachable, its endpoint needs no second finding.
-        if host == nil || !verdict.findings.contains(where: { $0.isOf(.unreachable) }) {
+        // If this host's member is reported as not serving, its endpoint needs no second finding.
+        let isOwn = host != nil
+        let isExplained = verdict.findings.contains { $0.isOf(.unreachable) || $0.isOf(.catchingUp) }
+        if !isOwn || !isExplained {
             verdict.findings.insert(contentsOf: unreached, at: critical)
         }
 
@@ -66,6 +73,12 @@ package struct ClusterCheck {
         }
         for client in clients { await client.close() }
         if !repairs.isEmpty { return Verdict(subject: "No member that serves gives a report.", findings: repairs) }
+
+        if let directory = ownDataDirectory,
+            let verdict = await CatchUpCheck(global: global, dataDirectory: directory).verdict()
+        {
+            return verdict
+        }
 
         // No console has responded, so use etcd's API and metrics.
         let sampler = try ClusterSampler(global, responseTimeout: configuration.requestTimeout)

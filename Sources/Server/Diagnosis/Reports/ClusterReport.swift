@@ -20,6 +20,11 @@ package struct ClusterReport: Report {
         return best
     }
 
+    /// Returns whether the leader sees this member receive the writes that it has missed.
+    package func isCatchingUp(_ member: ObservedMember) -> Bool {
+        members.contains { $0.report?.peersCatchingUp.contains(member.id) == true }
+    }
+
     package mutating func list(_ field: inout ReportFields) {
         field("id", &id)
         field("founding", &bootstrap)

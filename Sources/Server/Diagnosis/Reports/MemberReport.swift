@@ -49,6 +49,8 @@ package struct MemberReport: Report {
     package var lateReaders: [String] = []
     /// The peers to which this member has no connection.
     package var peerFailures: [PeerFailure] = []
+    /// The IDs of the peers that are receiving a backlog or a snapshot from this member.
+    package var peersCatchingUp: [String] = []
     package var peerRepairs: [PeerRepair] = []
 
     package init() {}
@@ -87,6 +89,7 @@ package struct MemberReport: Report {
         field("writers", &writers)
         field("lateReaders", &lateReaders)
         field("peerFailures", &peerFailures)
+        field("peersCatchingUp", &peersCatchingUp)
         field("peerRepairs", &peerRepairs)
     }
 }

@@ -12,8 +12,9 @@ extension Examination {
             + (silent.count == 1 ? " does" : " do")
             + " not respond; \(responding) of \(voters) voting members \(responding == 1 ? "is" : "are") left."
         let links = silent.compactMap { member in brokenLinks.first { $0.to.id == member.id } }
+        let backlogs: [String] = silent.filter(cluster.isCatchingUp).map { " \($0.title) runs, and is catching up." }
         let reasons =
-            links.map { " " + $0.text }.joined()
+            links.map { " " + $0.text }.joined() + backlogs.joined()
             + silent.filter { silentBesideK3s.contains($0.id) }.map(Self.textOfFirstImage).joined()
         // A peer that refuses a connection is running, so the advice for the refusal replaces the advice to start it.
         let refusal = links.first(where: \.isRefusal).map(advice)
@@ -54,6 +55,8 @@ extension Examination {
                 why: "It neither votes nor serves until it has another member's store.",
                 remedy: "It serves again by itself. Look for disk errors on its host:",
                 command: "journalctl -k -n 100")
+        } else if silent.count == 1, cluster.isCatchingUp(silent[0]) {
+            addCatchingUp(silent[0])
         } else if let first = silent.first {
             let isAtRisk = responding == needed && responding < voters
             let isUnstarted = first.name.isEmpty
@@ -72,6 +75,15 @@ extension Examination {
                 .warning, .quorumAtRisk, "The cluster has two voting members.",
                 why: "The failure of either stops all writes.", remedy: third.remedy, command: third.command)
         }
+    }
+
+    /// Adds the finding for a member that gives no report while it receives its backlog.
+    package mutating func addCatchingUp(_ member: ObservedMember) {
+        add(
+            .warning, .catchingUp, "\(member.titleWithRole) is catching up with the writes that it has missed.",
+            why: "Until it has them all, the failure of another member can stop writes.",
+            remedy: "Keep all members running. This needs no repair, so check again later:",
+            command: "martletctl doctor")
     }
 
     /// Warns that the host may run from a disk image from before `invite`. Such a member listens only on loopback, so

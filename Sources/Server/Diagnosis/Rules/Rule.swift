@@ -9,6 +9,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case noLeader = "no-leader"
     case quorumAtRisk = "quorum-at-risk"
     case memberDown = "member-down"
+    case catchingUp = "catching-up"
     case peersApart = "peers-apart"
     case endpointUnreachable = "endpoint-unreachable"
     case clustersDiffer = "clusters-differ"
@@ -110,6 +111,7 @@ package enum Rule: String, CaseIterable, Sendable {
         case .noLeader: "The cluster has no leader."
         case .quorumAtRisk: "One more failure would stop writes, as in every cluster of two voters."
         case .memberDown: "A member does not respond."
+        case .catchingUp: "A member gives no report, because it is still receiving the writes that it has missed."
         case .peersApart: "Two members run, but one cannot connect to the other."
         case .endpointUnreachable: "An endpoint of `--endpoints` accepts no connection from this host."
         case .clustersDiffer:

@@ -113,7 +113,14 @@ final class ConsoleSource: MonitoredMember {
         report.peerFailures = peers.statuses().filter { !$0.isConnected }.compactMap { peer in
             peer.lastError.map { PeerFailure(member: peer.member.description, reason: $0) }
         }
+        report.peersCatchingUp = peers.statuses().filter(isCatchingUp).map(\.member.description)
         return report
+    }
+
+    private func isCatchingUp(_ peer: PeerStatus) -> Bool {
+        guard peer.activeSince != nil else { return false }
+        if let bytes = peer.snapshotBytesConsumed, bytes > 0 { return true }
+        return status.raft.catchUp.withLock { $0.isCatchingUp(peer.member, now: SystemClock().now()) }
     }
 
     func takeLoopFigures(on loop: any EventLoop) -> EventLoopFuture<[LoopFigures]> {

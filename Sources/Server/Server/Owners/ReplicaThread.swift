@@ -90,6 +90,7 @@ final class ReplicaThread {
         if let indexes = actions.matchIndexes {
             status.raft.recoveringPeers.withLock { $0 = actions.recoveringMembers }
             status.raft.matchIndexes.withLock { $0 = indexes }
+            status.raft.catchUp.withLock { $0.note(indexes, commit: actions.published.commitIndex, now: clock.now()) }
         }
 
         if !actions.messages.isEmpty { peers.send(actions.messages) }

@@ -36,6 +36,8 @@ package final class RaftStatus: Sendable {
     let peerRepairs = Mutex<[MemberID: Int]>([:])
     /// The match index of each member, as the leader knows it; empty on other members. Written once a tick.
     package let matchIndexes = Mutex<[MemberID: LogIndex]>([:])
+    /// The progress of the followers that are behind. Written once a tick.
+    let catchUp = Mutex(CatchUpMonitor())
 
     package init() {}
 
