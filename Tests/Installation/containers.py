@@ -55,10 +55,19 @@ class Container:
             """)
             command = f"{self.ctr} tasks start martlet"
         else:
-            command = (f"ip netns exec {self.name} env -i PATH=/usr/bin ETCD_DEFAULT_DATA_DIR=/var/lib/etcd "
-                       f"/usr/sbin/chroot --userspec={self.user} {self.folder}/bundle/rootfs {shlex.join(words)}")
+            command = self.in_chroot(words)
         with self.log.open("w") as log:
             self.process = subprocess.Popen(shlex.split(command), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def in_chroot(self, words: list[str]) -> str:
+        return (f"ip netns exec {self.name} env -i PATH=/usr/bin ETCD_DEFAULT_DATA_DIR=/var/lib/etcd "
+                f"/usr/sbin/chroot --userspec={self.user} {self.folder}/bundle/rootfs {shlex.join(words)}")
+
+    def execute(self, words: list[str]) -> str:
+        """Runs a command beside the member, as `docker exec` does."""
+        if HAS_RUNTIME:
+            return str(run(f"{self.ctr} tasks exec --exec-id command-$$ martlet {shlex.join(words)}"))
+        return str(run(self.in_chroot(words)))
 
     def await_line(self, text: str) -> None:
         eventually(lambda: self.case.assertIn(text, self.log.read_text()))

@@ -63,11 +63,19 @@ class TwoServers(HostCase):
         self.assertEqual(printed, ["docker", "run", "--detach", *options, service["image"], *service["command"]])
         self.words = [word.replace("ADDRESS", address(NAMES[2])) for word in service["command"]]
         self.third = Container(self, NAMES[2], service["image"], service["user"])
+        self.third.volume.chmod(0o755)
+        self.third.start(self.words)
+        eventually(lambda: self.assertIn(f"chown -R {service['user']} ", self.third.log.read_text()))
+        self.third.power_off()
+        self.third.volume.chmod(0o1777)
+
         self.third.start(self.words)
         self.third.await_line("votes from now on")
         for server in self.servers:
             server.start_writer()
         self.await_health()
+        doctor = ["martletctl", "doctor", "--ignore", "slow-disk,frequent-elections"]
+        self.assertIn("3 of 3 members", eventually(self.third.execute, doctor))
 
     def await_health(self) -> None:
         for server in self.servers:

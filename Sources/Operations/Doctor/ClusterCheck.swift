@@ -22,18 +22,21 @@ package struct ClusterCheck {
     let global: any ClientOptions
     /// Nil unless the endpoints lead to this host's service.
     let host: OwnHost?
+    /// Nil unless the endpoint leads to the member in whose container the doctor runs.
+    let container: OwnContainer?
     /// False to leave out the reading of all objects.
     let scansObjects: Bool
 
-    package init(global: any ClientOptions, host: OwnHost?, scansObjects: Bool) {
+    package init(global: any ClientOptions, host: OwnHost?, container: OwnContainer? = nil, scansObjects: Bool) {
         self.global = global
         self.host = host
+        self.container = container
         self.scansObjects = scansObjects
     }
 
     /// Nil unless the examined member is on this machine, and its cluster has join tokens.
     private var ownDataDirectory: String? {
-        host?.record == nil ? nil : HostPath.data
+        host?.record == nil ? container?.dataDirectory : HostPath.data
     }
 
     package func run() async throws -> Verdict {
@@ -46,7 +49,7 @@ package struct ClusterCheck {
 
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
         // If this host's member is reported as not serving, its endpoint needs no second finding.
-        let isOwn = host != nil
+        let isOwn = host != nil || container != nil
         let isExplained = verdict.findings.contains { $0.isOf(.unreachable) || $0.isOf(.catchingUp) }
         if !isOwn || !isExplained {
             verdict.findings.insert(contentsOf: unreached, at: critical)
@@ -90,7 +93,11 @@ package struct ClusterCheck {
 
     private func judge(_ fetched: FetchedReport) async -> Verdict {
         let cluster = OwnCertificate(global)?.left(outOf: fetched.cluster) ?? fetched.cluster
-        let addresses = await MemberURLCheck(cluster, global)
+
+        // A container often cannot connect to its own published ports, although the servers can.
+        var dialled = cluster
+        if container != nil { dialled.members.removeAll(where: \.isContainer) }
+        let addresses = await MemberURLCheck(dialled, global)
         let servers = await respondingServers(ofSilentMembersIn: cluster)
 
         func findings(_ usage: UsageReport?) -> [Finding] {
@@ -201,7 +208,7 @@ package struct ClusterCheck {
         Finding(
             .critical, .repairing, progress, why: "It neither votes nor serves until it has another member's store.",
             remedy: "Start the other members if they are stopped. Its log shows the response of each member:",
-            command: "journalctl -u martlet -n 20")
+            command: container == nil ? "journalctl -u martlet -n 20" : "docker logs --tail 20 martlet")
     }
 
     private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> FetchedReport {
@@ -255,6 +262,15 @@ package struct ClusterCheck {
         global.explainFailures(before: error)
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
+
+        if container != nil {
+            examination.add(
+                .critical, .unreachable, "The member in this container does not respond: \(error).",
+                why: "It has not joined yet, was removed, or waits for a majority of its cluster.",
+                remedy: "Start the servers if they are stopped. Its log names the cause:",
+                command: "docker logs --tail 30 martlet")
+            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+        }
 
         if let host, host.isUnused {
             let finding = SetupCheck.withoutStore(host.state.holder, hasRunK3s: host.k3s?.hasRun == true)

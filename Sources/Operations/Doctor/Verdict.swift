@@ -48,6 +48,13 @@ package struct Verdict: Report {
         notChecked.append(what)
     }
 
+    /// Replaces the commands for systemd by those for Docker. All findings must be about a member in a container.
+    package mutating func adaptToContainer() {
+        for index in findings.indices {
+            findings[index].command = Examination.inContainer(findings[index].command)
+        }
+    }
+
     package mutating func ignore(_ accepted: Set<String>) {
         ignored = rules.filter(accepted.contains)
         findings.removeAll { accepted.contains($0.rule) }

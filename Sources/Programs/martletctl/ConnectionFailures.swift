@@ -1,5 +1,6 @@
 import Glibc
 import MartletClient
+import MartletHost
 import MartletHostPlans
 import MartletToolSupport
 import NIOConcurrencyHelpers
@@ -67,10 +68,14 @@ enum ConnectionFailures {
 
     /// What a user should check after a connection has failed for `reason`.
     static func advice(for reason: String) -> String {
+        let isInContainer = OwnContainer(environment: Environment.value) != nil
+        let statusCommand = isInContainer ? "docker logs martlet" : "systemctl status martlet"
+        let logCommand = isInContainer ? "docker logs martlet" : "journalctl -u martlet"
+
         let causes: [(signs: [String], advice: String)] = [
             (
                 ["connection refused", "no such file or directory"],
-                "Check that the member is running (systemctl status martlet), and that --endpoints or "
+                "Check that the member is running (\(statusCommand)), and that --endpoints or "
                     + "ETCDCTL_ENDPOINTS names one of its client URLs."
             ),
             (["permission denied"], "Check that this user may open the socket: run the command with sudo."),
@@ -87,6 +92,6 @@ enum ConnectionFailures {
         ]
         return causes.first { $0.signs.contains { reason.contains($0) } }?.advice
             ?? "Check that the address is right, the host is up, and no firewall blocks the port. A member that has just "
-            + "started responds only when a majority is running: see journalctl -u martlet."
+            + "started responds only when a majority is running: see \(logCommand)."
     }
 }

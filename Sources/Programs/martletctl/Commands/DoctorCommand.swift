@@ -45,13 +45,17 @@ struct DoctorCommand: AsyncParsableCommand {
 
         let endpoints = try global.endpointList()
         let host = own.serves(endpoints) ? own : nil
+        let container = OwnContainer(environment: Environment.value).flatMap {
+            endpoints == [$0.access.endpoint] ? $0 : nil
+        }
         let ignored = rules(ignore + (host != nil || notifications.timer ? [settings.ignore] : []))
         let ledger = try notifier.openLedger(endpoints: endpoints)
-        let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? false
+        let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? (container != nil)
 
         var verdict: Verdict
         let check = ClusterCheck(
-            global: global, host: host, scansObjects: !notifications.timer || ledger?.isScanDue != false)
+            global: global, host: host, container: container,
+            scansObjects: !notifications.timer || ledger?.isScanDue != false)
         do { verdict = try await check.run() } catch let error as CommandError where notifier.isOn || isManaged {
             // If the member's disk is not mounted, the administrator's certificate is missing too. Such an error
             // becomes a finding, so that it leads to a notification.
@@ -75,6 +79,7 @@ struct DoctorCommand: AsyncParsableCommand {
         }
 
         var verdict = try global.showingProgress { progress in try failingCommand { try check.run(progress.update) } }
+        if OwnContainer(environment: Environment.value) != nil { verdict.adaptToContainer() }
         verdict.ignore(rules(ignore))
         write(verdict)
         if verdict.hasProblem { throw CommandError.failure("") }

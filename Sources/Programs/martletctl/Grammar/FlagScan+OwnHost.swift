@@ -17,7 +17,8 @@ extension FlagScan {
         if !namesEndpoint, flags["--endpoints"] != nil, command != ["migrate", "from-kine"] {
             let namesFiles = ["--cacert", "--cert", "--key"].contains { value($0) != nil }
             let readsSettings = command == ["doctor"] && !namesFiles
-            if let access = host.recordedAccess ?? (readsSettings ? host.accessBySettings : nil) { add(access, flags) }
+            let recorded = host.recordedAccess ?? OwnContainer(environment: environment)?.access
+            if let access = recorded ?? (readsSettings ? host.accessBySettings : nil) { add(access, flags) }
         }
 
         guard let record = host.record else { return [:] }

@@ -8,7 +8,8 @@ extension Examination {
     ]
 
     /// Translates a suggested command for the systemd service into its equivalent for Docker.
-    static func inContainer(_ command: String) -> String {
+    package static func inContainer(_ command: String) -> String {
+        if command.hasPrefix("journalctl -k") { return "dmesg | tail -n 100" }
         if command.hasPrefix("journalctl -u ") { return "docker logs --tail 100 martlet" }
         if command.hasPrefix("systemctl ") {
             return command.hasPrefix("systemctl disable") ? "docker stop martlet" : "docker restart martlet"

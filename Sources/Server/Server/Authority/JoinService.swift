@@ -91,7 +91,8 @@ struct JoinService {
                     .close(promise: nil)
             }
             let ports: String = token.isStoreOnly ? "that port and the one below" : "the ports 2379 and 2380"
-            let text = "a member cannot dial \(url). Open \(ports) of this host, or give another --address"
+            let flag: String = token.isStoreOnly ? "address" : "--address"
+            let text = "a member cannot dial \(url). Open \(ports) of this host, or give another \(flag)"
             dial.assumeIsolated().whenComplete { result in
                 reply(result.map { Bytes() }.mapError { _ in RPCStatus(Self.refusal, text) })
             }

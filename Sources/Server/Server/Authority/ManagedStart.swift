@@ -24,7 +24,11 @@ struct ManagedStart {
 
         try AddressCheck.run(given)
         for step in try given.directory.settle() { logger.warning("\(step)") }
-        if given.isInContainer { try await ContainerStart(configuration: given, logger: logger).makeRoomForNewCode() }
+        if given.isInContainer {
+            let container = ContainerStart(configuration: given, logger: logger)
+            container.publishEndpoint()
+            try await container.makeRoomForNewCode()
+        }
 
         var start = ManagedStart(given, pki, logger)
         return try await start.run()

@@ -6,6 +6,8 @@ import MartletSystemIO
 /// because one setting has overridden another.
 struct DataDirectoryChoice {
     static let defaultFlag = "default-data-dir"
+    /// The default data directory of the container image.
+    private static let imageDirectory = "/var/lib/etcd"
 
     /// The settings that are in effect, from the lowest precedence to the highest.
     let applied: [Setting]
@@ -42,7 +44,10 @@ struct DataDirectoryChoice {
             }
         }
 
-        if !fallback.isEmpty, !configuration.isDryRun {
+        let isInContainer = configuration.isInContainer || fallback == Self.imageDirectory
+        if isInContainer, !configuration.isDryRun {
+            for path in [chosen, configuration.walDirectory] where !path.isEmpty { try Self.checkVolume(path) }
+        } else if !fallback.isEmpty, !configuration.isDryRun {
             for path in [chosen, configuration.walDirectory] where !path.isEmpty { try Self.checkWritable(path) }
         }
 
@@ -79,14 +84,29 @@ struct DataDirectoryChoice {
         return (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
     }
 
-    /// Throws if the service cannot keep data at the path. The systemd unit's sandbox makes some directories read-only,
-    /// and its private temporary directories are deleted when the service stops.
-    private static func checkWritable(_ path: String) throws(ConfigurationError) {
+    /// Returns the path, or its nearest parent that exists.
+    private static func nearestExisting(_ path: String) -> String {
         var existing = path
         while access(existing, F_OK) != 0, errno == ENOENT, existing != "." {
             existing = existing.dropLast().lastIndex(of: "/").map { String(existing[...$0]) } ?? "."
         }
+        return existing
+    }
 
+    /// Throws if the container's user cannot write to the volume, or to the data that another user has left in it.
+    private static func checkVolume(_ path: String) throws(ConfigurationError) {
+        for directory in [path, path + "/member"] where access(nearestExisting(directory), W_OK) != 0 {
+            let reason = String(cString: strerror(errno))
+            throw ConfigurationError(
+                "\(directory) cannot be written: \(reason). Mount a writable volume at \(path), and give it to the "
+                    + "container's user. On the container's host: chown -R \(geteuid()):\(getegid()) DIRECTORY")
+        }
+    }
+
+    /// Throws if the service cannot keep data at the path. The systemd unit's sandbox makes some directories read-only,
+    /// and its private temporary directories are deleted when the service stops.
+    private static func checkWritable(_ path: String) throws(ConfigurationError) {
+        let existing = nearestExisting(path)
         guard access(existing, W_OK) == 0 else {
             let reason = String(cString: strerror(errno))
             throw ConfigurationError(

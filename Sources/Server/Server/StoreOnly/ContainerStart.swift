@@ -17,6 +17,17 @@ struct ContainerStart {
     let configuration: ServerConfiguration
     let logger: Logger
 
+    /// Tells `martletctl` in this container at which port the member serves. `OwnContainer` reads the file.
+    func publishEndpoint() {
+        guard case .tcp(_, let port) = configuration.listenClientURLs.first?.address else { return }
+
+        let path = configuration.effectiveDataDirectory + "/endpoint"
+        do { try configuration.pki?.write(Array("https://localhost:\(port)".utf8), to: path) } catch {
+            // A full disk must not keep the member from voting.
+            logger.warning("martletctl may need --endpoints in this container", metadata: ["error": "\(error)"])
+        }
+    }
+
     /// Moves the data aside if the invitation code is new and a server has accepted it. Otherwise the data stays,
     /// because the servers may need this member's vote. The caller holds the lock of the data directory.
     func makeRoomForNewCode() async throws {
