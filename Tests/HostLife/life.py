@@ -12,7 +12,8 @@ from collections.abc import Callable, Collection
 
 from support import Case
 
-from . import disk_copies, embedded_etcd, mishaps, promise, traits  # noqa: F401 (they register their events)
+# Importing a module registers its events.
+from . import disk_copies, drift, embedded_etcd, mishaps, promise, third_member, traits  # noqa: F401
 from .events import EVENTS
 from .machine import Violation
 from .user import MANNERS, NeedlessRefusal, User

@@ -108,3 +108,13 @@ def swap_addresses(world: World, user: User, machine: Machine) -> None:
     for each in (machine, other):
         promise.await_k3s(each)
         user.order(each, "martletctl setup")
+
+
+@event(on_store)
+def cold_cache(world: World, user: User, machine: Machine) -> None:
+    """The member's store, log and certificates leave the page cache, as when an image is pulled."""
+    before = machine.state()
+    # The running member may remove a file meanwhile.
+    machine.attempt("find /var/lib/martlet/ -type f -exec dd if={} iflag=nocache count=0 status=none ';'")
+    promise.check_cluster(world, machine)
+    user.expect_state(machine, before, "a cold page cache")
