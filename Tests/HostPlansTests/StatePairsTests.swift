@@ -55,7 +55,7 @@ import Testing
             return "\(Self.title(of: host.found.state)): \(refusing.isEmpty ? "none" : names)"
         }
 
-        let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "refusals.txt")
+        let file = URL(fileURLWithPath: #filePath).appending(path: "../../host-refusals.txt").standardized
         if ProcessInfo.processInfo.environment["MARTLET_WRITE_DOCS"] == "1" {
             try lines.sorted().map { $0 + "\n" }.joined().write(to: file, atomically: true, encoding: .utf8)
         }

@@ -166,7 +166,7 @@ package struct StoreFacts: Sendable {
             self.isLearner = isLearner
         }
 
-        var title: String { name.isEmpty ? peerURL : name }
+        package var title: String { name.isEmpty ? peerURL : name }
     }
 
     /// The facts that are read from a running member.
