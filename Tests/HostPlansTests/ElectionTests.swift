@@ -56,6 +56,7 @@ import Testing
     @Test func aServerThatGrowsGetsTheShippedFileAndIsToldThePrice() throws {
         let plan = try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: ModelHost.single.found)
         #expect(plan.summary.contains { $0.text.contains("about a minute to fail over") })
+        #expect(plan.summary.contains { $0.text.contains("fail for about two minutes") })
         let path = URL(fileURLWithPath: #filePath).appending(
             path: "../../../manifests/deploy/k3s/martlet-elections.yaml")
         func lines(_ text: String?) -> [Substring]? { text?.split(separator: "\n").filter { !$0.hasPrefix("#") } }

@@ -108,9 +108,9 @@ struct ServerCheck {
             .note, .electionTimers, "The servers have Kubernetes' own election timers.",
             why:
                 "k3s exits when its disk stalls for about 10 s, and the elections cause most writes of an idle cluster.",
-            remedy: "Patient timers avoid both, but controllers then take about a minute to fail over. To keep the "
-                + "current timers and dismiss this note, choose kubernetes instead. Run this on each "
-                + "server, one at a time:",
+            remedy: "Patient timers avoid both, but requests to the pods of a dead server then fail for about two "
+                + "minutes instead of one. To keep the current timers and dismiss this note, choose kubernetes "
+                + "instead. Run this on each server, one at a time:",
             command: command)
     }
 

@@ -40,8 +40,9 @@ struct K3sSettingsOption: ParsableArguments {
 struct ElectionOption: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "For k3s on several servers: patient survives a stalled disk, and fails over in about a minute; "
-                + "kubernetes fails over in 15 s. A single server that grows gets patient by default.",
+            "For k3s on several servers: patient survives a stalled disk, but requests to the pods of a dead server "
+                + "fail for about two minutes; with kubernetes, for about one. A single server that grows gets patient "
+                + "by default.",
             valueName: "timers"),
         completion: .list(Elections.Choice.allCases.map(\.rawValue)))
     var electionTimers: String?
