@@ -109,7 +109,7 @@ struct ServerCheck {
             why:
                 "k3s exits when its disk stalls for about 10 s, and the elections cause most writes of an idle cluster.",
             remedy: "Patient timers avoid both, but requests to the pods of a dead server then fail for about two "
-                + "minutes instead of one. To keep the current timers and dismiss this note, choose kubernetes "
+                + "minutes instead of 75 s. To keep the current timers and dismiss this note, choose kubernetes "
                 + "instead. Run this on each server, one at a time:",
             command: command)
     }

@@ -121,11 +121,11 @@ package struct ElectionPlan {
             case .patient:
                 "patient: k3s survives a disk that stalls for half a minute, and writes less. In return, controllers "
                     + "take about a minute to fail over, even when a server restarts, and requests to the pods of a "
-                    + "dead server fail for about two minutes. For 15 s and about one minute, give --election-timers "
+                    + "dead server fail for about two minutes. For 15 s and about 75 s, give --election-timers "
                     + "kubernetes"
             case .kubernetes:
                 "Kubernetes' own: controllers fail over in 15 s, and requests to the pods of a dead server fail for "
-                    + "about one minute. In return, k3s writes more, and exits if its disk stalls for 10 s"
+                    + "about 75 s. In return, k3s writes more, and exits if its disk stalls for 10 s"
             default: "first of two steps, because k3s before 1.27 could otherwise have two leaders: a Lease of 60 s"
             }
         return [Line("timers", text)]
