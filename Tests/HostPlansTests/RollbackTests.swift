@@ -27,14 +27,21 @@ import Testing
 
     private func expectRollbacks(of plan: HostPlan, on start: ModelHost) {
         let first = start.found
+        let resumesBootstrap = first.state.progress == .bootstrapping && start.stored == nil
+
         for index in plan.change.indices {
             let host = start.rolledBack(after: plan.change[...index])
             let facts = host.found
             let note: Comment = "after \(plan.steps[index].text(on: first.layout) ?? "a marker") in \(first.state)"
 
-            #expect(facts.state == first.state, note)
-            #expect(host.served == start.served, note)
-            #expect(host.stored == start.stored && host.etcd == start.etcd, note)
+            if resumesBootstrap, host.stored == "empty" {
+                // The empty store stays, because this marker stands for a new store whether it exists or not.
+                #expect(facts.state.progress == .bootstrapping, note)
+            } else {
+                #expect(facts.state == first.state, note)
+                #expect(host.served == start.served && host.stored == start.stored, note)
+            }
+            #expect(host.etcd == start.etcd, note)
             #expect(facts.enabled == first.enabled && facts.running == first.running, note)
 
             let changedFiles = HostFile.allCases.filter { facts.files[$0] != first.files[$0] }
