@@ -10,7 +10,7 @@ from .world import World
 
 VOLUME = "/srv/volume"
 LOG = "/srv/container.log"
-IN_CONTAINER = f"env ETCD_DEFAULT_DATA_DIR={VOLUME} setpriv --reuid 65532 --regid 65532 --clear-groups"
+IN_CONTAINER = f"env --chdir=/ ETCD_DEFAULT_DATA_DIR={VOLUME} setpriv --reuid 65532 --regid 65532 --clear-groups"
 REMOVE = "martletctl member remove store-only"
 
 
