@@ -41,8 +41,8 @@ struct ElectionOption: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "For k3s on several servers: patient survives a stalled disk, but requests to the pods of a dead server "
-                + "fail for about two minutes; with kubernetes, for about 75 s. A single server that grows gets patient "
-                + "by default.",
+                + "fail for about two minutes; with kubernetes, for about 75 s. A single server that grows gets "
+                + "patient by default.",
             valueName: "timers"),
         completion: .list(Elections.Choice.allCases.map(\.rawValue)))
     var electionTimers: String?
