@@ -30,6 +30,8 @@ class Container:
             ip -n {name} link set lo up
         """)
         case.addCleanup(run, f"ip link delete {name}; ip netns delete {name}")
+        # Docker gives every container such a file.
+        (self.folder / "hosts").write_text("127.0.0.1 localhost\n")
         run(f"skopeo --insecure-policy copy --quiet docker-archive:{ARCHIVE} oci:layout:image", cwd=self.folder)
         if HAS_RUNTIME:
             places = f"--root {self.folder}/root --state {self.folder}/state --address {self.folder}/containerd.sock"
@@ -44,13 +46,15 @@ class Container:
             data = self.folder / "bundle/rootfs/var/lib/etcd"
             run(f"umoci unpack --image layout:image bundle; mount --bind {self.volume} {data}", cwd=self.folder)
             case.addCleanup(run, f"umount --lazy {data}")
+            run("install -D -m 0644 hosts bundle/rootfs/etc/hosts", cwd=self.folder)
         case.addCleanup(self.power_off)
 
     def start(self, words: list[str]) -> None:
         if HAS_RUNTIME:
             mount = f"type=bind,src={self.volume},dst=/var/lib/etcd,options=rbind:rw"
+            hosts = f"type=bind,src={self.folder}/hosts,dst=/etc/hosts,options=rbind:ro"
             run(f"""
-                {self.ctr} containers create --snapshotter native --mount {mount} \
+                {self.ctr} containers create --snapshotter native --mount {mount} --mount {hosts} \
                     --with-ns network:/run/netns/{self.name} docker.io/library/{self.image} martlet {shlex.join(words)}
             """)
             command = f"{self.ctr} tasks start martlet"
