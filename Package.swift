@@ -373,8 +373,8 @@ let package = Package(
         tests(
             "DataTransferTests",
             [
-                "MartletDataTransfer", "MartletFakes", "MartletIOInterfaces", "MartletMVCC", "MartletPrimitives",
-                "MartletStateMachine", "MartletSystemIO", "MartletWire",
+                "MartletDataTransfer", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC",
+                "MartletPrimitives", "MartletStateMachine", "MartletSystemIO", "MartletWire",
             ]),
         tests("FileFuzzingTests", ["MartletFileFuzzing", "MartletPrimitives"]),
         tests("DiagnosisTests", ["MartletDiagnosis", "MartletPrimitives"]),

@@ -6,9 +6,13 @@ struct LoggedWrites {
     struct Put {
         let key: Bytes
         let value: Bytes
+        /// Nil if the put keeps the key's lease.
+        let lease: LeaseID?
     }
 
     private(set) var puts: [Put] = []
+    /// The keys of the puts that keep the current value. They are not in `puts`.
+    private(set) var keysWithKeptValue: [Bytes] = []
     /// The keys of all puts and deletions. A range is named by its first key.
     private(set) var keys: [Bytes] = []
     /// The keys whose values decide which branch runs.
@@ -34,7 +38,12 @@ struct LoggedWrites {
         case .put(let put):
             let key = Bytes(copying: put.key)
             keys.append(key)
-            if !put.ignoreValue { puts.append(Put(key: key, value: Bytes(copying: put.value))) }
+            if put.ignoreValue {
+                keysWithKeptValue.append(key)
+            } else {
+                let lease: LeaseID? = put.ignoreLease ? nil : LeaseID(put.lease)
+                puts.append(Put(key: key, value: Bytes(copying: put.value), lease: lease))
+            }
         case .deleteRange(let deletion): keys.append(Bytes(copying: deletion.key))
         case .txn(let transaction):
             isConditional = isConditional || !transaction.compare.isEmpty

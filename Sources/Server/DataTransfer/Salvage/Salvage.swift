@@ -31,6 +31,8 @@ package final class Salvage {
     /// The log after the store's last entry, by index.
     private var tail: [LogIndex: (entry: Entry, isIntact: Bool)] = [:]
     private var lastIndex = LogIndex.zero
+    /// The keys whose values came from a put in the log that may have been refused.
+    private var uncertainKeys = Set<Bytes>()
 
     /// Examines the store.
     ///
@@ -157,7 +159,8 @@ package final class Salvage {
         try backend.commit(batch)
 
         progress("applying the log", 0, nil)
-        var replay = try SalvageReplay(backend, placeholder: placeholder, fallbacks: fallbacks)
+        var replay = try SalvageReplay(
+            backend, placeholder: placeholder, fallbacks: fallbacks, uncertain: uncertainKeys)
         let isLogWhole = source.summary.appliedIndex == Bootstrap.position.index
         replay.lacksWrites = source.unknownCount > 0 || isStoreLost && !isLogWhole
         replay.lacksMeta = !source.metaGaps.isEmpty || isStoreLost
@@ -271,8 +274,9 @@ package final class Salvage {
             let bytes: Bytes
             if let place = record.place {
                 bytes = try read(place, of: record)
-            } else if let value = search.value(of: listed, applied: source.summary.appliedIndex) {
-                bytes = listed.encoded(value: value)
+            } else if let match = search.match(for: listed, applied: source.summary.appliedIndex) {
+                bytes = listed.encoded(value: match.value)
+                if !match.isCertain { uncertainKeys.insert(listed.key) }
                 report.repairedCount += 1
             } else {
                 bytes = listed.encoded(value: placeholder)

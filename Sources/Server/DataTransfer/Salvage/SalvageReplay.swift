@@ -19,16 +19,17 @@ struct SalvageReplay {
     private let placeholder: Bytes
     /// The keys that have had a placeholder, and their last known values.
     private var fallbacks: [Bytes: Bytes?]
-    private var uncertain = Set<Bytes>()
+    private var uncertain: Set<Bytes>
     /// True once writes are missing, so that a transaction may take another branch than it originally did.
     var lacksWrites = false
     /// True if leases, users or roles are missing, so that a request may be refused that originally succeeded.
     var lacksMeta = false
 
-    init(_ backend: any Backend, placeholder: Bytes, fallbacks: [Bytes: Bytes?]) throws {
+    init(_ backend: any Backend, placeholder: Bytes, fallbacks: [Bytes: Bytes?], uncertain: Set<Bytes>) throws {
         self.backend = backend
         self.placeholder = placeholder
         self.fallbacks = fallbacks
+        self.uncertain = uncertain
         store = try Store.open(backend: backend)
         machine = try StateMachine(
             store: store, lessor: Lessor(), identity: StateMachine.Identity(clusterID: 0, memberID: .none))
@@ -39,7 +40,9 @@ struct SalvageReplay {
     /// Applies the next entry. Changes of members are left out, because the restored cluster has its own.
     mutating func apply(_ entry: Entry) throws {
         let writes = LoggedWrites(entry)
-        let comparesLostValue = try writes.comparedKeys.contains { try current($0)?.value == placeholder }
+        let comparesLostValue = try writes.comparedKeys.contains {
+            try uncertain.contains($0) || current($0)?.value == placeholder
+        }
         let outcome = try applyNextEntry(entry.kind == .normal ? entry.payload : Bytes())
 
         if case .refused = outcome {
