@@ -71,8 +71,11 @@ enum SQLiteLogCheck {
 
             checksum.add(frame, 0..<8)
             checksum.add(frame, frameHeaderBytes..<frameBytes)
-            if !isCurrent || !checksum.isStored(in: frame, at: 16) { end = offset }
-            if isCurrent { endsWithCommit = end == nil && isCommit }
+            let hasRightChecksum = checksum.isStored(in: frame, at: 16)
+            if !isCurrent || !hasRightChecksum { end = offset }
+
+            // The checksum does not cover a frame's salt, so it also identifies a current frame whose salt is damaged.
+            if isCurrent || hasRightChecksum { endsWithCommit = end == nil && isCommit }
         }
 
         let hasWholeFrames = try (file.size() - headerBytes) % frameBytes == 0

@@ -202,6 +202,24 @@ extension ServerTests {
             }
         }
 
+        @Test("a last write of one frame whose salt is damaged causes a warning")
+        func damagedSalt() async throws {
+            let folder = try TestDirectory("salt")
+            defer { folder.remove() }
+            let path = try await make(Self.schema() + Self.history() + "PRAGMA user_version = 1;", in: folder)
+            func warns(into target: String) async throws -> Bool {
+                let result = try await Tool.run(["migrate", "from-kine", path, "--data-dir", folder.path(target)])
+                #expect(result.exitStatus == 0, "\(result)")
+                return result.errors.contains("ends with an incomplete write")
+            }
+            #expect(try await warns(into: "intact") == false)
+
+            // The salts and the checksum are the 16 bytes before the frame's page.
+            let lastPage = try Data(contentsOf: URL(filePath: path + "-wal")).count - 4096
+            try flip(path + "-wal", at: lastPage - 16)
+            #expect(try await warns(into: "damaged"))
+        }
+
         @Test("a write that was torn at the end of the write-ahead file is left out")
         func tornWrite() async throws {
             try await withPlanned(count: 1) { members in
