@@ -34,6 +34,8 @@ package enum Output {
             let written = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             if written > 0 {
                 rest = rest.dropFirst(written)
+            } else if errno == EAGAIN {
+                wait(for: POLLOUT, on: descriptor)
             } else if errno != EINTR {
                 guard exitsOnWriteFailure.load(ordering: .relaxed) else { return }
                 exit(failureCode)
@@ -43,9 +45,13 @@ package enum Output {
 }
 
 /// Reads standard input by lines or as a whole. It buffers input, so one instance must read all lines.
+///
+/// If a read fails, the process exits with an error, so that no command acts on a part of its input.
 package struct StandardInput {
     /// The maximum size of a line, and of input that is read as a whole. Beyond it, the process exits with an error.
     private static let bytesMax = 256 << 20
+    /// The maximum size of a line that is read one byte at a time.
+    private static let singleLineBytesMax = 1 << 20
 
     /// The input that has been read and not returned.
     private var buffer: ArraySlice<UInt8> = []
@@ -65,33 +71,62 @@ package struct StandardInput {
             if isAtEnd { return nil }
             line += buffer
             Self.checkSize(line, "a line of standard input")
-            buffer = Self.readChunk()[...]
+            buffer = Self.readChunk(failure: .invalidInput)[...]
             isAtEnd = buffer.isEmpty
         }
     }
 
+    /// Reads one line, such as a password, and leaves the later lines for the next reader. The line needs no newline.
+    /// Returns nil at the end of input.
+    package static func readSingleLine() -> [UInt8]? {
+        var line: [UInt8] = []
+        while let byte = readChunk(bytesMax: 1, failure: .failure).first {
+            if byte == UInt8(ascii: "\n") { return line }
+            line.append(byte)
+            checkSize(line, "a line of standard input", bytesMax: singleLineBytesMax)
+        }
+        return line.isEmpty ? nil : line
+    }
+
     /// Reads to the end of input.
-    package static func readAll() -> [UInt8] {
+    ///
+    /// - Parameter failure: the exit code if a read fails.
+    package static func readAll(failure: CommandError.Code = .invalidInput) -> [UInt8] {
         var bytes: [UInt8] = []
         while true {
-            let chunk = readChunk()
+            let chunk = readChunk(failure: failure)
             if chunk.isEmpty { return bytes }
             bytes += chunk
             checkSize(bytes, "standard input")
         }
     }
 
-    private static func checkSize(_ bytes: [UInt8], _ what: String) {
+    private static func checkSize(_ bytes: [UInt8], _ what: String, bytesMax: Int = bytesMax) {
         guard bytes.count > bytesMax else { return }
         Output.error("Error: \(what) is longer than \(bytesMax >> 20) MiB")
         exit(CommandError.Code.invalidInput.rawValue)
     }
 
-    private static func readChunk() -> [UInt8] {
-        [UInt8](unsafeUninitializedCapacity: 65536) { buffer, count in
-            var result: Int
-            repeat { result = read(0, buffer.baseAddress, buffer.count) } while result < 0 && errno == EINTR
-            count = max(0, result)
+    /// Waits for input. The result is empty only at the end of input.
+    private static func readChunk(bytesMax: Int = 65536, failure: CommandError.Code) -> [UInt8] {
+        var chunk = [UInt8](repeating: 0, count: bytesMax)
+        while true {
+            let count = read(0, &chunk, bytesMax)
+            if count >= 0 { return Array(chunk[..<count]) }
+
+            switch errno {
+            case EINTR: continue
+            case EAGAIN: wait(for: POLLIN, on: 0)
+            case let code:
+                Output.error("Error: cannot read standard input: \(String(cString: strerror(code)))")
+                exit(failure.rawValue)
+            }
         }
     }
+}
+
+/// Waits until a descriptor is ready. Another process that shares a pipe or a terminal may have made it non-blocking.
+private func wait(for event: Int32, on descriptor: Int32) {
+    var request = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+    poll(&request, 1, -1)
 }

@@ -164,6 +164,5 @@ func readPassword(prompt: String = "Password: ") -> [UInt8]? {
         }
     }
 
-    var input = StandardInput()
-    return input.nextLine()
+    return StandardInput.readSingleLine()
 }

@@ -267,7 +267,7 @@ struct PutCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        let request = try arguments.request(standardInput: { StandardInput.readAll() })
+        let request = try arguments.request(standardInput: { StandardInput.readAll(failure: .badArguments) })
         let printer = try global.printer()
         try global.checkSize(request)
         let response = try await global.session { client in try await client.put(request) }

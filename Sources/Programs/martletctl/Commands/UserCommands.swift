@@ -194,8 +194,9 @@ struct UserRevokeRoleCommand: AsyncParsableCommand {
 /// Reads a new password: twice on the terminal, or the first word of standard input.
 private func newPassword(of user: String, isInteractive: Bool) throws(CommandError) -> String {
     guard isInteractive else {
-        var input = StandardInput()
-        let word = (input.nextLine() ?? []).split(separator: UInt8(ascii: " ")).first ?? []
+        let word = (StandardInput.readSingleLine() ?? []).split(separator: UInt8(ascii: " ")).first ?? []
+        // etcdctl accepts an empty password here too.
+        if word.isEmpty { Output.error("Warning: the password is empty, so anybody can log in as \(user).") }
         return String(decoding: word, as: UTF8.self)
     }
 
