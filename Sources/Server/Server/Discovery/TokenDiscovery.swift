@@ -91,7 +91,7 @@ struct TokenDiscovery {
     private func members() async throws -> [DiscoveryClient.Pair] {
         let members = try await service.range(directory + "/members/", end: directory + "/members0")
         if let bad = members.first(where: { (try? InitialCluster(parsing: $0.value))?.names.count != 1 }) {
-            throw ConfigurationError("discovery: invalid peer URL: \(bad.key) is \"\(bad.value)\"")
+            throw ConfigurationError("discovery: invalid peer URL: \(shown(bad.key)) is \"\(bad.value)\"")
         }
         return members.sorted { $0.createRevision < $1.createRevision }
     }
