@@ -1,7 +1,7 @@
 extension ObjectCollection {
     /// Reads an object, applies `change`, and stores the result. Repeats all of it if another write came first. Returns
     /// the stored object. An unchanged object is not written, unless there is a time to live, which then starts again.
-    /// Without a time to live the object does not expire.
+    /// A changed object without a time to live no longer expires. An unchanged one keeps the expiry that it had.
     ///
     /// ```swift
     /// try await widgets.guaranteedUpdate("first", namespace: "default") { $0.size += 1 }
