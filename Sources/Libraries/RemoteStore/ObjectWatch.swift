@@ -38,7 +38,8 @@ extension ObjectCollection {
     ///
     /// The sequence reconnects by itself. It ends when the task is cancelled, and throws when it cannot continue:
     /// `expired` if the required history has been compacted (HTTP 410 Gone; list again), or `undecodable` for an object
-    /// that the codec cannot read. Each iteration starts a watch of its own.
+    /// that the codec cannot read. Each iteration starts a watch of its own. ``ObjectWatch/onRetry(_:)`` reports
+    /// why it reconnects.
     ///
     /// - Parameters:
     ///   - version: the watch delivers every change after this version. With nil it delivers every existing object as
@@ -64,6 +65,17 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
     let name: String?
     let version: ResourceVersion?
     let bookmarkInterval: Duration?
+    var retryHandler: (@Sendable (ObjectStoreError) -> Void)?
+
+    /// Returns a watch that passes each error to `handler` before it tries again.
+    ///
+    /// A watch never stops reconnecting, even if a certificate is refused, because the certificate may be renewed. Use
+    /// the handler to log the error, or to cancel the task.
+    public func onRetry(_ handler: @escaping @Sendable (ObjectStoreError) -> Void) -> ObjectWatch {
+        var watch = self
+        watch.retryHandler = handler
+        return watch
+    }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(watch: self) }
 
@@ -141,7 +153,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
             } catch {
                 if watch.collection.store.isClosed { throw ObjectStoreError(.cancelled, "the store is closed") }
                 guard [.unavailable, .timedOut, .exhausted].contains(error.code) else { throw error }
-                await backOff()
+                await backOff(after: error)
             }
         }
 
@@ -184,12 +196,13 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 session = nil
                 if watch.collection.store.isClosed { throw ObjectStoreError(.cancelled, "the store is closed") }
                 guard Self.isTemporary(error) else { throw ObjectStoreError(error) }
-                await backOff()
+                await backOff(after: ObjectStoreError(error))
             }
         }
 
         /// Waits before the next attempt. The caller checks for cancellation.
-        private mutating func backOff() async {
+        private mutating func backOff(after error: ObjectStoreError) async {
+            if !Task.isCancelled { watch.retryHandler?(error) }
             try? await Task.pause(for: pause)
             pause = Swift.min(pause * 2, Self.pauseMax)
         }

@@ -103,6 +103,21 @@ extension ResourceStoreTests {
             }
         }
 
+        /// Runs a watch until it reports an error that it is going to retry.
+        private func firstRetry(of watch: ObjectWatch<some ObjectCodec>) async throws -> ObjectStoreError? {
+            let (errors, continuation) = AsyncStream.makeStream(of: ObjectStoreError.self)
+            let reporting = watch.onRetry { continuation.yield($0) }
+            let task = Task {
+                defer { continuation.finish() }
+                for try await _ in reporting {}
+            }
+
+            let error = await errors.first { $0.code != .timedOut }
+            task.cancel()
+            try await task.value
+            return error
+        }
+
         @Test("mutual TLS accepts only the right certificate")
         func tls() async throws {
             let folder = try TestDirectory("store")
@@ -142,6 +157,12 @@ extension ResourceStoreTests {
             var nameless = good
             nameless.certificateFile = nil
             nameless.keyFile = nil
+            try await using(ObjectStore.patient([server.endpoint], tls: wrongCA)) { store in
+                for watch in [store.widgets.watch(), store.widgets.watch(from: 1)] {
+                    let error = try await firstRetry(of: watch)
+                    #expect(error?.message.contains("certificate") == true)
+                }
+            }
             for tls in [wrongCA, nameless] {
                 var options = RemoteOptions(endpoints: [server.endpoint], tls: tls)
                 options.requestTimeout = .milliseconds(500)
