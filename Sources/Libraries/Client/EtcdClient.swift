@@ -221,6 +221,7 @@ package final class EtcdClient: Sendable {
                 // that the other endpoints are tried too.
                 let share = (deadline - .now()).nanoseconds / Int64(configuration.endpoints.count - offset)
                 do throws(ClientError) { return (try await open(index, within: .nanoseconds(share)), index) } catch {
+                    if error.code == .cancelled { throw error }
                     if error.isLasting { lasting.append(error) }
                 }
             }
@@ -242,7 +243,8 @@ package final class EtcdClient: Sendable {
                 endpoint, tls: configuration.tls, timeout: timeout, transport: configuration.transport, group: group)
 
             // Concurrent calls may have dialled too. They all use the first connection.
-            let shared = state.withLockedValue { state in
+            let shared = state.withLockedValue { state -> Connection? in
+                if state.isClosed { return nil }
                 if let first = state.connections[index], first.isOpen { return first }
                 state.connections[index] = connection
                 state.preferred = index
@@ -250,10 +252,12 @@ package final class EtcdClient: Sendable {
             }
 
             if shared !== connection { await connection.close() }
+            guard let shared else { throw ClientError(.cancelled, "the client is closed") }
+
             configuration.onConnection(endpoint)
             return shared
         } catch {
-            configuration.onConnectionFailure(endpoint, error)
+            if error.code != .cancelled { configuration.onConnectionFailure(endpoint, error) }
             throw error
         }
     }
