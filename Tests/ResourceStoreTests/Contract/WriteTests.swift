@@ -243,6 +243,16 @@ extension ResourceStoreTests {
             }
         }
 
+        @Test("the generation stops at the largest number", arguments: [Int64.max - 1, Int64.max])
+        func largestGeneration(_ generation: Int64) {
+            var stored = Unstructured(fields: ["spec": "old"])
+            stored.generation = generation
+            var changed = Unstructured(fields: ["spec": "new"])
+
+            UnstructuredCodec().prepareForUpdate(&changed, from: stored)
+            #expect(changed.generation == Int64.max)
+        }
+
         @Test("objects with a time to live are deleted automatically", arguments: Backing.available)
         func timeToLive(_ backing: Backing) async throws {
             try await withStore(backing) { store in
@@ -270,6 +280,8 @@ extension ResourceStoreTests {
                     "renewed", namespace: "default", timeToLive: .seconds(3600)
                 ) { _ in }
                 #expect(renewed.metadata.resourceVersion ?? 0 > short.metadata.resourceVersion ?? 0)
+                // Without a time to live, an unchanged object is not written, and so keeps its lease.
+                #expect(try await widgets.guaranteedUpdate("renewed", namespace: "default") { _ in } == renewed)
                 #expect(await storeError { try await widgets.create(Widget("x"), timeToLive: .zero) }?.code == .invalid)
             }
         }

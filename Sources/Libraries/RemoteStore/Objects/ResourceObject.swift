@@ -106,7 +106,9 @@ public struct Unstructured: Sendable, Hashable {
         creationTimestamp = stored.creationTimestamp ?? creationTimestamp
 
         guard let before = stored.generation else { return }
-        generation = Self.desiredState(self) == Self.desiredState(stored) ? before : before + 1
+        let hasChanged = Self.desiredState(self) != Self.desiredState(stored)
+        // A manifest can set any generation, including the largest.
+        generation = hasChanged && before < .max ? before + 1 : before
     }
 
     private static func desiredState(_ object: Unstructured) -> JSONValue {
