@@ -78,7 +78,7 @@ package final class LoopDispatcher: RPCDispatcher {
 
         switch method {
         case .range: activity?.noteCall(isWrite: false, nanoseconds: duration.nanoseconds)
-        case .put, .deleteRange, .txn: activity?.noteCall(isWrite: true, nanoseconds: duration.nanoseconds)
+        case .put, .deleteRange, .txn: activity?.noteCall(isWrite: !call.isReadOnly, nanoseconds: duration.nanoseconds)
         default: break
         }
     }
