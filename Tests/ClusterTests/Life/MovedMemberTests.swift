@@ -48,6 +48,26 @@ extension ClusterTests {
             for host in hosts { host.remove() }
         }
 
+        @Test("a member without its store repairs it from a member of --moved-members")
+        func repairAfterMove() async throws {
+            let hosts = try await cluster("a", "b")
+            let (a, b) = (hosts[0], hosts[1])
+            try await b.lines("put k 1")
+            try await eventually("b knows its peer") {
+                FileManager.default.fileExists(atPath: b.data + "/member/wal/repair.note")
+            }
+            for host in [b, a] {
+                try await host.stop()
+                try host.move()
+            }
+            try FileManager.default.removeItem(atPath: b.data + "/member/snap/db")
+
+            try a.launch([])
+            try b.launch(["--moved-members=a=\(a.peerURL)"])
+            try await eventually("b has a store again") { b.log.contains("repaired the store") }
+            for host in hosts { host.remove() }
+        }
+
         @Test("a joiner that nobody can dial stays a learner, and its predecessor stays until it votes")
         func undialledSuccessor() async throws {
             let hosts = try await cluster("a", "b")

@@ -69,6 +69,16 @@ extension ServerConfiguration {
         pki = files
     }
 
+    /// The URLs of each member, for `PeerNetwork.setMembers`.
+    func peerURLs(
+        of members: [ClusterMember], own id: MemberID, listed: [ClusterMember] = []
+    ) -> [(id: MemberID, peerURLs: [String])] {
+        let guesses = guessedPeerURLs(own: id, among: members)
+        return members.map { member in
+            (member.id, peerURLs(of: member, listed: listed, guesses: member.id == id ? [] : guesses))
+        }
+    }
+
     /// The URLs at which a member is dialled: the recorded ones, those of `--moved-members`, those that other members
     /// have listed for it, and the guesses.
     func peerURLs(of member: ClusterMember, listed: [ClusterMember], guesses: [String]) -> [String] {

@@ -114,14 +114,7 @@ final class PeerSide: PeerDelegate {
             later = Array(members[known...])
 
             network.setKeys(of: members)
-            let guesses: [String] = configuration.guessedPeerURLs(own: identity.memberID, among: members)
-            network.setMembers(
-                members.map { member in
-                    let isOwn: Bool = member.id == identity.memberID
-                    return (
-                        member.id, configuration.peerURLs(of: member, listed: listed, guesses: isOwn ? [] : guesses)
-                    )
-                })
+            network.setMembers(configuration.peerURLs(of: members, own: identity.memberID, listed: listed))
         }
 
         if isRemoved(identity.memberID) { requestRestart(.removed) }

@@ -74,7 +74,7 @@ final class StoreRepair: AbsentMember {
         let identity = StateMachine.Identity(clusterID: note.clusterID, memberID: note.memberID)
         let peers = try PeerSide.makeNetwork(
             configuration, identity, tls: tls, group: group, seed: .random(in: 0...UInt64.max), delegate: self, logger)
-        peers.setMembers(note.members.map { ($0.id, $0.peerURLs) })
+        peers.setMembers(configuration.peerURLs(of: note.members, own: note.memberID))
 
         let outcome: Result<LogIndex, StartError>?
         do {
