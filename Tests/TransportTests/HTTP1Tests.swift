@@ -114,6 +114,15 @@ struct HTTP1Tests {
         #expect(ask(server, "GET /b HTTP/1.0\r\n\r\n").contains("GET /b?"))
     }
 
+    @Test func streamedResponseToHTTP10ClosesTheConnection() throws {
+        let server = try EmbeddedServer()
+        let response = ask(server, "GET /parts HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
+        #expect(response.contains("connection: close") && response.hasSuffix("onetwo"))
+
+        server.advance(.seconds(1))
+        #expect(!server.isOpen)
+    }
+
     @Test func answerInParts() throws {
         let server = try EmbeddedServer()
         let answer = ask(server, "GET /parts HTTP/1.1\r\nHost: t\r\n\r\n")
@@ -234,6 +243,8 @@ struct HTTP1Tests {
         #expect(ask("POST", "/echo", text("body")).data == text("body"))
         #expect(ask("GET", "/drop").header(":status") == "500")
         #expect(ask("GET", "/parts").data == text("onetwo"))
+        let streamedHead = ask("HEAD", "/parts")
+        #expect(streamedHead.data.isEmpty && streamedHead.isEnded)
         #expect(ask("POST", "/echo", Array(repeating: 1, count: 2_200_000)).header(":status") == "413")
         #expect(probe.call("/test.T/Echo", [1]).status == 0)
     }

@@ -79,8 +79,7 @@ extension RPCCall {
         list.append(contentsOf: response.headers.map { (name: $0.name, value: $0.value) })
         if let length { list.append((name: "content-length", value: "\(length)")) }
 
-        let isHeadRequest = String(decoding: request.methodName, as: UTF8.self).elementsEqual("HEAD")
-        if !isHeadRequest { appendHTTP(response.body, server) }
+        appendHTTP(response.body, server)
 
         var provider = nghttp2_data_provider()
         provider.source.ptr = Unmanaged.passUnretained(self as HTTP2Stream).toOpaque()
@@ -92,6 +91,9 @@ extension RPCCall {
     }
 
     private func appendHTTP(_ bytes: ByteBuffer, _ server: ServerConnection) {
+        let isHeadRequest = !request.isPost && request.methodName.elementsEqual("HEAD".utf8)
+        if isHeadRequest { return }
+
         noteHolding(server)
         bytes.withUnsafeReadableBytes { outbound.append($0) }
         server.outboundBufferedBytes += bytes.readableBytes

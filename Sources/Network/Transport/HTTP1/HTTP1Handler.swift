@@ -320,14 +320,14 @@ final class HTTP1Handler: ChannelDuplexHandler {
         case .whole(let response):
             writeHead(response, to: head, length: response.body.readableBytes)
             writeBody(response.body, to: head)
-            end(head)
+            end(keepingAlive: keepsAlive(head, hasLength: true))
         case .head(let response):
             writeHead(response, to: head, length: nil)
             writeBody(response.body, to: head)
         case .body(let bytes):
             writeBody(bytes, to: head)
         case .end:
-            end(head)
+            end(keepingAlive: keepsAlive(head, hasLength: false))
         }
 
         context?.flush()
@@ -335,8 +335,10 @@ final class HTTP1Handler: ChannelDuplexHandler {
         reportHeld()
     }
 
-    private func keepsAlive(_ head: HTTPRequestHead) -> Bool {
+    private func keepsAlive(_ head: HTTPRequestHead, hasLength: Bool) -> Bool {
         if case .ended = phase { return false }
+        // HTTP/1.0 has no chunks, so only closing the connection ends a body of unknown length.
+        if head.version == .http1_0, !hasLength { return false }
         return head.isKeepAlive && !isShuttingDown && !isStreaming && !head.headers.contains(name: "upgrade")
     }
 
@@ -349,7 +351,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         }
 
         let isHTTP10 = head.version.major == 1 && head.version.minor == 0
-        if !keepsAlive(head) || (length == nil && isHTTP10) {
+        if !keepsAlive(head, hasLength: length != nil) {
             headers.replaceOrAdd(name: "connection", value: "close")
         } else if isHTTP10 {
             headers.replaceOrAdd(name: "connection", value: "keep-alive")
@@ -371,15 +373,14 @@ final class HTTP1Handler: ChannelDuplexHandler {
         context.write(wrapOutboundOut(.body(.byteBuffer(bytes))), promise: written)
     }
 
-    private func end(_ head: HTTPRequestHead) {
+    private func end(keepingAlive: Bool) {
         guard let context else { return }
-        let keep = keepsAlive(head)
         serving = nil
         producer = nil
         input = nil
         isFull = false
 
-        guard keep else {
+        guard keepingAlive else {
             write(.end(nil))
             context.flush()
             phase = .ended
