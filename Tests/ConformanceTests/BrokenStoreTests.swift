@@ -127,6 +127,31 @@ extension ConformanceTests {
             #expect(report.text(.junit).contains("<error message=\"The run stopped after 1 of 2 cases"))
         }
 
+        @Test("not-leader fails if every endpoint claims to be the leader")
+        func noFollower() async throws {
+            try await ConformanceTests.withMartlet { _, options in
+                let notLeader = try #require(ClusterCases.all.first { $0.name == "not-leader" })
+                let alone = Case("cluster", "alone", doc: "", body: notLeader.body)
+                let report = try await Runner([write, alone], options: options).run()
+
+                #expect(report.results.contains { $0.outcome.message.contains("no member but the leader") })
+            }
+        }
+
+        @Test("a compare-and-set whose call fails may still have written")
+        func failedCompareAndSet() async throws {
+            try await ConformanceTests.withMartlet { server, _ in
+                let context = CaseContext(target: server.target, prefix: "p/", level: .v34)
+                // The server refuses a request of this size.
+                let expected = String(repeating: "x", count: 1_800_000)
+                var known = ["a": expected]
+                let operation = await ConcurrencyCases.register(context, 1, 2, "a", choice: 1, known: &known)
+
+                let isUndecided = operation.kind == .compareAndSet(expected: expected, new: "1-2", succeeded: nil)
+                #expect(isUndecided && operation.end == nil)
+            }
+        }
+
         @Test("--fail-fast does not let an optional failure hide a required one")
         func failFast() async throws {
             try await ConformanceTests.withMartlet { _, options in

@@ -35,6 +35,7 @@ enum ClusterCases {
                 }
                 return
             }
+            throw CaseFailure("no member but the leader")
         },
         Case(
             "cluster", "move-leader",

@@ -76,7 +76,7 @@ enum ConcurrencyCases {
     }
 
     /// Runs one operation on a register. A failed operation has no end time, because its effect is unknown.
-    private static func register(
+    static func register(
         _ context: CaseContext, _ client: Int, _ number: Int, _ key: String, choice: Int,
         known: inout [String: String]
     ) async -> RegisterOperation {
@@ -107,7 +107,6 @@ enum ConcurrencyCases {
             }
             return RegisterOperation(kind, start: start, end: now())
         } catch {
-            let kind: RegisterOperation.Kind = choice == 0 ? .write(value) : .read(nil)
             return RegisterOperation(kind, start: start, end: nil)
         }
     }
