@@ -64,7 +64,7 @@ extension ConformanceUnitTests {
             "errors in a case file are reported",
             arguments: [
                 "steps: [{call: KV/Nothing}]", "steps: [{call: KV/Put, response: {rows: []}}]",
-                "steps: [{nonsense: 1}]",
+                "steps: [{nonsense: 1}]", "steps: [{put: {a: 1}, vars: {b: 2}}]",
                 "steps: [{put: {a: 1}, reqest: {}}]", "needs: [nothing]", "level: '4.1'", "colour: red",
                 "steps: [{call: KV/Range, response: {kv: null}}]", "steps: [{call: KV/Range, request: {limt: null}}]",
                 "steps: [{call: KV/Range, response: {kvs: {$each: {count: null}}}}]",
@@ -85,6 +85,12 @@ extension ConformanceUnitTests {
                     \(hasSteps ? "" : "steps: []")
                 """
             #expect(throws: SuiteError.self) { try CaseFile.parse(text, file: "test") }
+        }
+
+        @Test("what is no list has no items", arguments: ["plain", "$rev", "{$times: -1, $of: a}"])
+        func noList(text: String) throws {
+            let value = try Value(yaml: text, file: "test")
+            #expect(throws: SuiteError.self) { try scope.items(value) }
         }
 
         @Test("a request with an unknown field is reported")

@@ -30,7 +30,7 @@ enum CaseFile {
         guard let area = root["area"]?.text, let items = root["cases"]?.list else {
             throw SuiteError("\(file): needs area and cases")
         }
-        try check(root, ["area", "cases", "level", "needs", "doc", "flags"], file)
+        try check(root, ["area", "cases", "level", "needs", "doc", "flags", "vars"], file)
 
         let fileVariables = try variables(root["vars"], "\(file): vars")
         return try items.flatMap { item -> [Case] in
@@ -102,9 +102,9 @@ enum CaseFile {
         return Dictionary(fields.map { ($0.name, $0.value) }) { _, new in new }
     }
 
-    /// Throws if the map `value` has a field other than `names` and `vars`.
+    /// Throws if the map `value` has a field other than `names`.
     static func check(_ value: Value, _ names: Set<String>, _ location: String) throws {
-        for field in value.fields ?? [] where !names.contains(field.name) && field.name != "vars" {
+        for field in value.fields ?? [] where !names.contains(field.name) {
             throw SuiteError("\(location): \(field.name) is not known here")
         }
     }

@@ -37,7 +37,7 @@ package struct Scope: Sendable {
         case .map(let fields):
             if let constructed = try construct(fields, kind) { return constructed }
             if let count = value["$times"], let item = value["$of"] {
-                return try items(item, count: try integer(count), method: method)
+                return try items(item, count: try repetitions(count), method: method)
             }
 
             return .map(
@@ -52,19 +52,27 @@ package struct Scope: Sendable {
 
     /// The items of a list, of a variable with a list, or of `$times`. Expressions in the items are not replaced.
     func items(_ value: Value) throws -> [Value] {
-        if case .text(let text) = value { return try items(try evaluate(text)) }
+        var value = value
+        if case .text(let text) = value { value = try evaluate(text) }
+
         if let count = value["$times"], let item = value["$of"] {
-            return Array(repeating: item, count: Int(try integer(count)))
+            return Array(repeating: item, count: try repetitions(count))
         }
         guard let items = value.list else { throw SuiteError("\(value) is not a list") }
         return items
     }
 
-    private func items(_ item: Value, count: Int128, method: String) throws -> Value {
+    private func repetitions(_ value: Value) throws -> Int {
+        let count = try integer(value)
+        guard let times = Int(exactly: count), times >= 0 else { throw SuiteError("$times: \(count) is invalid") }
+        return times
+    }
+
+    private func items(_ item: Value, count: Int, method: String) throws -> Value {
         var scope = self
         return .list(
             try (0..<count).map { number in
-                scope.variables["n"] = .integer(number)
+                scope.variables["n"] = .integer(Int128(number))
                 return try scope.resolve(item, method: method)
             })
     }
