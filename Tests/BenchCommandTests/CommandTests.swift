@@ -34,6 +34,34 @@ struct CommandTests {
         #expect(throws: (any Error).self) { try KeyOptions.parse(["--key-size", "1", "--key-space-size", "37"]) }
     }
 
+    @Test("numbers with which a workload cannot run are refused")
+    func badNumbers() throws {
+        for flag in ["--streams=-1", "--streams=0", "--watchers=-1"] {
+            #expect(throws: (any Error).self) { try WatchCommand.parse([flag]) }
+        }
+        for flag in ["--limit=-1", "--rw-ratio=-1", "--rw-ratio=inf", "--rw-ratio=nan"] {
+            #expect(throws: (any Error).self) { try TxnMixedCommand.parse([flag]) }
+        }
+
+        #expect(try WatchCommand.parse(["--watchers=0"]).watchers == 0)
+        #expect(try TxnMixedCommand.parse(["--limit=0", "--rw-ratio=0"]).limit == 0)
+    }
+
+    @Test("range puts all keys, even if the loops cannot share them equally")
+    func unevenFill() async throws {
+        try await withServer { server in
+            let result = try await Shell.run([
+                try Binaries.martlet() + "-bench", "range", "--endpoints", server.endpoint, "--key-space-size=11",
+                "--loops=4", "--total=20", "--warm-up=0s", "--keep",
+            ])
+            #expect(result.exitStatus == 0, "\(result)")
+
+            let client = try server.client()
+            #expect(try await client.list("/martlet-bench/").count == 11)
+            await client.close()
+        }
+    }
+
     @Test("a comparison never uses a directory that may exist")
     func workDirectory() throws {
         let options = try CompareOptions.parse(["--martlet", "a", "--etcd", "b", "--work", "work"])

@@ -87,6 +87,11 @@ struct TxnMixedCommand: AsyncParsableCommand {
     @Option(help: "Limit of keys in a response.")
     var limit = 1000
 
+    func validate() throws {
+        guard rwRatio >= 0, rwRatio.isFinite else { throw ValidationError("--rw-ratio must be a number from 0 up") }
+        guard limit >= 0 else { throw ValidationError("--limit must not be negative") }
+    }
+
     func run() async throws {
         var settings = keys.applied(to: load.settings)
         settings.valueBytes = values.valSize
@@ -117,6 +122,13 @@ struct WatchCommand: AsyncParsableCommand {
 
     @Flag(help: "Request the previous value with each event.")
     var prevKv = false
+
+    func validate() throws {
+        guard watchers >= 0, streams >= 0 else {
+            throw ValidationError("--watchers and --streams must not be negative")
+        }
+        if watchers > 0, streams == 0 { throw ValidationError("--streams must be positive") }
+    }
 
     func run() async throws {
         let workload = WatchWorkload(

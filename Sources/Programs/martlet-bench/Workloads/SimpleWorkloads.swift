@@ -79,8 +79,9 @@ enum SimpleWorkloads {
         try await withHarness(target) { (harness) throws(CommandError) in
             let loops = harness.loopCount
             if fills {
-                let plan = LoadPlan(
-                    clientsPerConnection: 100, total: settings.keyCount / loops * loops + loops, duration: nil)
+                // Every loop gets the same number of calls, and the last one must also put the remaining keys.
+                let putsPerLoop = settings.keyCount / loops + settings.keyCount % loops
+                let plan = LoadPlan(clientsPerConnection: 100, total: putsPerLoop * loops, duration: nil)
                 let filled = try await harness.run(plan, title: "putting keys") { loop in
                     PutSource(
                         keys: settings.keys(loop: loop, of: loops, isSequential: true),
