@@ -87,6 +87,12 @@ import Testing
 
     // MARK: martlet-simulate
 
+    @Test func tooManyJobsAreRefusedWithTheLimit() async throws {
+        let tool = try #require(Self.tool, "martlet-simulate is not built")
+        let result = try await Shell.run([tool.path, "--jobs", "33"])
+        #expect(result.exitStatus == 64 && result.errors.contains("--jobs takes 1 to 32"))
+    }
+
     /// The binary `martlet-simulate` next to the tests.
     private static let tool: URL? = {
         var folder = Bundle.main.executableURL?.deletingLastPathComponent()

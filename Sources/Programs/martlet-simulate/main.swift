@@ -35,7 +35,8 @@ struct MartletSimulate: ParsableCommand {
         }
         if seed != nil, seeds != nil { throw ValidationError("--seed or --seeds, not both") }
         if let seeds, Self.range(seeds) == nil { throw ValidationError("--seeds takes A..B or A..") }
-        if steps < 1 || jobs < 1 || jobs > 32 { throw ValidationError("--steps and --jobs must be positive") }
+        if steps < 1 { throw ValidationError("--steps must be positive") }
+        if !(1...32).contains(jobs) { throw ValidationError("--jobs takes 1 to 32") }
     }
 
     static func range(_ text: String) -> ClosedRange<UInt64>? {
