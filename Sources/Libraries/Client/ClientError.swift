@@ -20,5 +20,11 @@ package struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {
     /// True if the same call may succeed later, or at another member.
     package var isTemporary: Bool { !isLasting && (code == .unavailable || isDeadlineExceeded) }
 
+    /// True if the request exceeds the server's size limit, or a message exceeds that of gRPC.
+    package var isTooLarge: Bool { message.contains("too large") || message.contains("larger than max") }
+
+    /// True if a transaction exceeds the server's limit of operations.
+    package var hasTooManyOperations: Bool { message.contains("too many operations") }
+
     package var description: String { isDeadlineExceeded ? "context deadline exceeded" : message }
 }

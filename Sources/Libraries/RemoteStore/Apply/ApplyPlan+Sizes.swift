@@ -63,7 +63,7 @@ extension ApplyPlan {
             _ = try await store.storage.client.deleteRange(trial)
             return nil
         } catch {
-            if error.message.contains("too large") || error.message.contains("larger than max") { return error.message }
+            if error.isTooLarge { return error.message }
             // Servers check the size first, so another refusal means that the size fits. For example, the user may lack
             // the right to write, and kine does not implement this call.
             guard error.code == .unavailable || error.code == .deadlineExceeded else { return nil }

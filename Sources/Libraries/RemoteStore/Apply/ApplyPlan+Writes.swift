@@ -37,9 +37,7 @@ extension ApplyPlan {
         if changesNothing { return true }
 
         do throws(ClientError) { return try await store.storage.client.txn(Self.request(for: steps)).succeeded } catch {
-            guard error.message.contains("too many operations") || error.message.contains("too large") else {
-                throw ObjectStoreError(error)
-            }
+            guard error.hasTooManyOperations || error.isTooLarge else { throw ObjectStoreError(error) }
             throw doesNotFit(error.message)
         }
     }

@@ -151,9 +151,8 @@ package struct UndeleteTarget {
 
     /// The advice for a request that exceeds a limit of the server; nil for other errors.
     static func limitAdvice(for error: ClientError) -> String? {
-        if error.message.contains("too many operations") { return "Name the server's limit with --max-txn-ops" }
-        let isTooLarge = error.message.contains("too large") || error.message.contains("larger than max")
-        return isTooLarge ? "Name the server's limit with --max-request-bytes" : nil
+        if error.hasTooManyOperations { return "Name the server's limit with --max-txn-ops" }
+        return error.isTooLarge ? "Name the server's limit with --max-request-bytes" : nil
     }
 
     func waitForControllers(_ time: GoDuration) async throws {
