@@ -132,7 +132,7 @@ import Testing
         #expect(problem.contains("the unit k3s.service names") && !problem.contains("pw"))
     }
 
-    @Test("no finding cites a page of the manual, which the package does not have")
+    @Test("no finding cites a path in the repository, which a host does not have")
     func noCitations() throws {
         for folder in ["Server/Diagnosis", "Server/Server/Volatile", "Operations/Doctor"] {
             let path = DocumentTests.root.path + "/Sources/\(folder)/"
