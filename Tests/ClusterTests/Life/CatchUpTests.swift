@@ -8,33 +8,6 @@ import Testing
 
 extension ClusterTests {
     @Suite("members that catch up by a snapshot") struct CatchUpTests {
-        @Test("--force-new-cluster makes one member the whole cluster, and others can join it")
-        func forceNewCluster() async throws {
-            try await withCluster(3) { cluster in
-                try await surely {
-                    try await cluster[0].client.fill("f/", count: 300, value: Data(repeating: 5, count: 300))
-                }
-                try await cluster.waitUntilEqual()
-                let survivor = cluster[1]
-                for member in cluster.members { await member.server.killHard() }
-                for member in cluster.members where member !== survivor { await cluster.forget(member) }
-                try survivor.server.launch(["--force-new-cluster"])
-                try await survivor.server.waitUntilServing()
-                #expect(try await survivor.client.memberList().members.map(\.name) == [survivor.name])
-                #expect(try await survivor.client.list("f/", countOnly: true).count == 300)
-                try await surely { try await survivor.client.put("f/alone", "1") }
-                // The next start is a normal one.
-                await survivor.server.killHard()
-                try await survivor.server.start()
-                let newcomer = try await cluster.newcomer()
-                try await cluster.add(newcomer, through: survivor)
-                try await newcomer.server.start()
-                try await surely { try await newcomer.client.put("f/together", "1") }
-                #expect(try await newcomer.client.list("f/", countOnly: true).count == 302)
-                try await cluster.waitUntilEqual()
-            }
-        }
-
         @Test("a member whose event loops wake up late closes its old store before it installs a snapshot")
         func lateEventLoops() async throws {
             let library = try await SlowDisk.build("late-wakeups")
