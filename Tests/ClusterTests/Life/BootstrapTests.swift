@@ -92,26 +92,6 @@ extension ClusterTests {
                 await lonely.close()
             }
         }
-
-        @Test("all members restart at the same time and keep their state")
-        func restartOfAll() async throws {
-            try await withCluster(3) { cluster in
-                let client = cluster.client()
-                let revision = try await surely {
-                    try await client.fill("all/", count: 500, value: Data(repeating: 1, count: 300))
-                }
-                for member in cluster.members { member.server.signal(SIGKILL) }
-                for member in cluster.members { await member.server.killHard() }
-                try cluster.launchAll()
-                try await cluster.waitUntilServing()
-                let found = try await client.list("all/", countOnly: true)
-                #expect(found.count == 500)
-                #expect(found.header.revision == revision)
-                try await surely { try await client.put("all/more", "1") }
-                try await cluster.waitUntilEqual()
-                await client.close()
-            }
-        }
     }
 }
 

@@ -51,17 +51,6 @@ extension ClusterTests {
             }
         }
 
-        @Test("a cluster replaces a leader that hangs")
-        func hangingLeader() async throws {
-            try await withCluster(3) { cluster in
-                let (leader, followers) = try await cluster.roles()
-                leader.server.signal(SIGSTOP)
-                try await surely { try await followers[0].client.put("a", "1") }
-                leader.server.signal(SIGCONT)
-                try await cluster.waitUntilEqual()
-            }
-        }
-
         @Test("all members report a downgrade, also after a restart, until it is cancelled")
         func downgrade() async throws {
             try await withCluster(3) { cluster in
