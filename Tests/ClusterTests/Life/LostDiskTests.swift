@@ -65,21 +65,5 @@ extension ClusterTests {
                 #expect(try await restored[1].client.get("lost").count == 0)
             }
         }
-
-        @Test("without repairs, an empty voter ends with the reason", arguments: ["new", "existing"])
-        func emptyDirectory(_ state: String) async throws {
-            try await withCluster(3) { cluster in
-                try await surely { try await cluster[0].client.put("a", "1") }
-                let (_, followers) = try await cluster.roles()
-                await followers[0].server.killHard()
-                try followers[0].wipe()
-                try followers[0].server.launch(["--initial-cluster-state", state, "--auto-repair=false"])
-                let status = await followers[0].server.waitForEnd(within: .seconds(30))
-                #expect(status == 1)
-                let log = followers[0].server.logText
-                #expect(log.contains("has already been bootstrapped, and its data is gone"))
-                #expect(!log.contains("rawValue"))
-            }
-        }
     }
 }

@@ -188,12 +188,17 @@ extension ClusterTests {
                     try await followers[1].client.fill("w/", count: 200, value: Data(repeating: 3, count: 500))
                 }
                 await victim.server.killHard()
-                try victim.wipe()
-                try victim.server.launch(["--auto-repair=false"])
-                let status = await victim.server.waitForEnd(within: .seconds(60))
-                #expect(
-                    status != nil && status != 0, "a member without its data came back: \(String(describing: status))")
-                #expect(victim.server.logText.contains("has already been bootstrapped"))
+
+                for state in ["new", "existing"] {
+                    try victim.wipe()
+                    try victim.server.launch(["--initial-cluster-state", state, "--auto-repair=false"])
+                    #expect(await victim.server.waitForEnd(within: .seconds(60)) == 1)
+
+                    let reason = victim.server.logText.split(separator: "\n").last ?? ""
+                    #expect(reason.contains("has already been bootstrapped, and its data is gone"))
+                    #expect(!reason.contains("rawValue"))
+                }
+
                 try await cluster.remove(id, through: followers[1])
                 await cluster.forget(victim)
                 let newcomer = try await cluster.newcomer()
