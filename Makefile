@@ -339,11 +339,6 @@ bench-backup: shipped
 	@./scripts/dependencies python3 age
 	./benchmarks/bench-backup $(RELEASE) .build/bench
 
-.PHONY: bench-undelete
-bench-undelete: shipped
-	@./scripts/dependencies python3 age
-	./benchmarks/bench-undelete $(RELEASE) .build/bench
-
 # Writes conformance/REPORT.md. ETCD=PATH chooses another etcd, and KINE=PATH adds kine.
 conformance: $(ETCD) build
 	$(call programs,release,martlet-conformance)

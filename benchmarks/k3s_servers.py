@@ -63,7 +63,6 @@ class Setup:
     is_tended: bool = False
     # `setup` takes a snapshot this often if the backups lie on the store's card. None then falls into a run of an hour.
     snapshot_interval: str = "6h"
-    snapshots_kept: int = 4
 
 
 IN_MEMORY = ["socket", "one-server", "volatile"]
@@ -120,7 +119,7 @@ class K3sServer:
             store.more_flags = [f"--listen-client-urls={store.clients[0]},{socket}"]
         if setup.is_tended:
             store.more_flags += [*BACKUP_FLAGS, f"--backup-interval={setup.snapshot_interval}",
-                                 f"--backup-keep={setup.snapshots_kept}"]
+                                 "--backup-keep=4"]
         store.start([])
         return store
 
