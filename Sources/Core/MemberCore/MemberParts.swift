@@ -107,7 +107,7 @@ package struct MemberParts {
         package var lossOfLog: String?
         /// The members that a joining member knows until its first snapshot.
         package var firstMembers: [ClusterMember] = []
-        /// See `StartFacts.origin`.
+        /// Set if this member may have bootstrapped its cluster by mistake; see `StartFacts.origin`.
         package var origin: Origin?
     }
 }

@@ -33,7 +33,7 @@ package enum MetaKeys {
     /// The applied index of the last installed image, 8 bytes big-endian. See `SnapshotInstall`.
     package static let installed: Bytes = "installed"
 
-    /// See `LogRecord.pair`.
+    /// Records that both voters of a cluster of two commit every later entry; see `LogRecord.pair`.
     package static let pair: Bytes = "pair"
 
     /// See `LogRecord.fence`: the cluster ID, the term and the index, 8 bytes big-endian each.

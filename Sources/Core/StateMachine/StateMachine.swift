@@ -57,7 +57,7 @@ package struct PublishedState: Sendable {
     package var removed: [MemberID] = []
     /// See `MetaKeys.downgrade`.
     package var downgradeTarget: String?
-    /// See `MetaKeys.pair`.
+    /// The two voters that are recorded as committing every entry together; see `LogRecord.pair`.
     package var recordedPair: Bytes?
 
     package var table: MemberTable { MemberTable(members: members, removed: removed) }
@@ -122,7 +122,7 @@ package final class StateMachine: Sendable {
     /// True if no request has been applied since the cluster was bootstrapped.
     nonisolated(unsafe) private var awaitsFirstRequest: Bool
 
-    /// See `MetaKeys.bootstrap`; 0 while it is unknown. Any thread.
+    /// The cluster's bootstrap ID (`MetaKeys.bootstrap`); 0 while it is unknown. Any thread.
     package let bootstrap: Atomic<UInt64>
 
     /// Restores leases, alarms, members, users and roles from the store.

@@ -48,7 +48,7 @@ package import MartletPrimitives
 //
 // RECOVERY reads all segments, the oldest first, and follows the chain of checksums. If the chain ends in a segment
 // that has a successor, the successor's header must name the last checksum, the last entry and the hard state.
-// Otherwise a synced record is lost, and the log is corrupt. Only marks, which hold nothing, can be lost there
+// Otherwise a synced record is lost, and the log is corrupt. Only padding and shutdown records can be lost there
 // unnoticed. If the chain ends in the last segment, at offset X, recovery searches the rest of the file in steps of 8
 // bytes for records of this segment:
 //

@@ -45,7 +45,7 @@ final class AnonymousConnections: Sendable {
     private final class Allowance: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
 
-        /// Nil once the caller has shown a certificate.
+        /// The number of bytes that the caller may still send; nil once it has presented a certificate.
         private var bytesLeft: Int?
         private let onCertificate: () -> Void
 

@@ -20,7 +20,7 @@ package struct ClusterCheck {
     }
 
     let global: any ClientOptions
-    /// Nil unless the endpoints lead to this host's service.
+    /// The host on which the doctor runs; nil unless the endpoints lead to this host's service.
     let host: OwnHost?
     /// Nil unless the endpoint leads to the member in whose container the doctor runs.
     let container: OwnContainer?

@@ -73,7 +73,7 @@ package struct SetupCheck {
             command: "martletctl setup")
     }
 
-    /// Nil while the recovery file leads to the backups that the member makes.
+    /// Returns a finding if the recovery file no longer leads to the backups that the member makes.
     static func editedBackups(of host: HostFacts) -> Finding? {
         guard host.canReadOwnBackups else {
             return Finding(

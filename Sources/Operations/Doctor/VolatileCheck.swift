@@ -15,7 +15,7 @@ struct VolatileCheck {
 
     let store: ObjectStore
     let global: any ClientOptions
-    /// Nil unless the examined endpoints lead to this host's service.
+    /// The host on which the doctor runs; nil unless the examined endpoints lead to this host's service.
     let host: OwnHost?
     let k3s: K3sFacts?
 

@@ -13,7 +13,7 @@ struct NamedFiles {
         let path: String
         /// The directories that precede a `..` in `given`.
         let passed: [String]
-        /// Nil for a file that a record cannot hold.
+        /// The file's content; nil if the saved server settings cannot contain it.
         let content: [UInt8]?
     }
 

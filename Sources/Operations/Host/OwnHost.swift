@@ -17,7 +17,7 @@ package struct OwnHost {
 
     /// A prefix for every path; empty except in tests.
     package let root: String
-    /// Nil unless `setup`, `join` or `restore` has configured this host.
+    /// The settings that `setup`, `join` or `restore` has saved; nil if none of them has configured this host.
     package let record: HostRecord?
 
     package init(root: String = "") {

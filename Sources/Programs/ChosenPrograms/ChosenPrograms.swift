@@ -1,1 +1,2 @@
-// This target has no code. It depends on the programs in `MARTLET_PROGRAMS`, so that one `swift build` compiles them all.
+// This target has no code. It depends on the programs in `MARTLET_PROGRAMS`, so that one `swift build` compiles them
+// all.

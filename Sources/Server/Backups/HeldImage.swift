@@ -34,7 +34,8 @@ package final class HeldImage {
         fileBytesMax = fileBytes + max(fileBytes / 2, growthBytesMin)
     }
 
-    /// Closes the image if it is over a limit. Call this even while a request is under way.
+    /// Closes the image if it has been open for too long, or if the store's file has grown too much meanwhile. Call
+    /// this even while a request is under way.
     package func checkLimits() {
         guard stream?.isFinished == false else { return }
         let hasGrown = store.backendSizes.fileBytes > fileBytesMax

@@ -7,7 +7,7 @@ import MartletStateMachine
 /// The history of a snapshot, from its content. The names of earlier releases lack it.
 package struct SnapshotIdentity: Sendable {
     package let header: SnapshotHeader
-    /// See `MetaKeys.bootstrap`.
+    /// The bootstrap ID of the snapshot's cluster; see `MetaKeys.bootstrap`.
     package let bootstrap: UInt64?
     package let lineage: BackupLineage
     /// True if the alarm CORRUPT applied to the member that made the snapshot.
@@ -50,7 +50,8 @@ package struct SnapshotIdentity: Sendable {
         }
     }
 
-    /// Completes the name of this snapshot, if its content proves the history.
+    /// Returns `name` with the history ID and the end that the snapshot's content shows. A snapshot without a bootstrap
+    /// ID does not identify its history, so its name is returned unchanged.
     package func proving(_ name: BackupName) -> BackupName {
         guard isBootstrapped else { return name }
         var name = name

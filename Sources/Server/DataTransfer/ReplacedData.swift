@@ -11,7 +11,7 @@ import MartletWriteAheadLog
 
 /// What the files of a stopped member tell about the cluster that a restore is going to replace.
 ///
-/// These files are often damaged, so they are read like those of a salvage: by their checksums, and without a mapping.
+/// These files are often damaged, so they are read like those of a salvage: by their checksums, and without mmap.
 package struct ReplacedData {
     /// No client of this member has seen a higher revision, unless the log is missing. Nil if the store is unreadable.
     package var revision: Int64?
@@ -24,7 +24,7 @@ package struct ReplacedData {
     package var lacksLog = false
     /// True if the log has entries that the store lacks, so that `revision` may be too high.
     package var isRevisionBound = false
-    /// Nil if the store is unreadable, or is etcd's.
+    /// The store's history and those from which it was restored; nil if the store is unreadable, or is etcd's.
     package var lineage: BackupLineage?
     /// The last entry in the log or the store.
     package var lastIndex = LogIndex.zero

@@ -1,6 +1,7 @@
 import MartletPrimitives
 
-/// The files of one chain, or one snapshot on its own.
+/// The files of one chain, or one standalone snapshot. A chain consists of snapshots and the incremental files between
+/// them.
 ///
 /// Incremental files may overlap: all members have the same committed entries, so it does no harm if two leaders send
 /// one. A leader that cannot continue the incremental files begins a new chain. So a hole inside a chain means that a
@@ -16,11 +17,11 @@ package struct BackupChain: Sendable {
         package var gap: String?
     }
 
-    /// Nil for a snapshot on its own.
+    /// The chain's ID; nil for a standalone snapshot.
     package let id: ChainID?
-    /// See `BackupName.history`.
+    /// The ID of the cluster's history; a restore starts a new one. Nil if the file's name does not contain it.
     package let history: UInt64?
-    /// In the order of their entries, like `incrementalFiles`.
+    /// The snapshots, sorted by log index like `incrementalFiles`.
     package let snapshots: [BackupName]
     package let incrementalFiles: [BackupName]
     /// The oldest state of a snapshot, or else of an incremental file.

@@ -73,14 +73,15 @@ package struct BackupName: Equatable, Sendable {
 
     package let text: String
     package let kind: Kind
-    /// Nil for a snapshot on its own.
+    /// The chain to which the file belongs; nil for a standalone snapshot.
     package let chain: ChainID?
     package let member: MemberID?
-    /// The first entry of an incremental file.
+    /// The log index of the first entry of an incremental file.
     package let first: LogIndex
     /// The state at the end of the file.
     package var end: BackupMoment
-    /// Nil for a name from an earlier release, until the file has been read.
+    /// The ID of the cluster's history; a restore starts a new one. Nil for a name from an earlier release, until the
+    /// file has been read.
     package var history: UInt64?
 
     package var isEncrypted: Bool { text.hasSuffix(".age") }

@@ -6,7 +6,7 @@ package struct ChangeBatch: Equatable, Sendable {
     package var entries: [Entry]
     package let seconds: Int
     package let revision: Int64
-    /// See `Store.stateHash`.
+    /// The hash over all records ever written, as of the last entry; see `Store.stateHash`.
     package let stateHash: UInt32
     /// True if the member applied the entries while it caught up after a start, or right after its clock jumped. They
     /// were then made at some time between the last batch that is not late and `seconds`.

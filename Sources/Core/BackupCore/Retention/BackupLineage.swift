@@ -3,7 +3,7 @@ import MartletStateMachine
 
 /// What a store or a snapshot says about its history, and about those before it.
 package struct BackupLineage: Equatable, Sendable {
-    /// Nil before the cluster's first request, and for the data of etcd.
+    /// The ID of the store's history; nil before the cluster's first request, and for the data of etcd.
     package var history: UInt64?
     package var branch: Branch
     /// The histories from which this one was restored, the nearest first.

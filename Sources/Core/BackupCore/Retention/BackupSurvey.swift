@@ -28,9 +28,9 @@ package struct BackupSurvey {
     private let maker: BackupRetention.Maker
     private let history: UInt64
     private let lineage: BackupLineage
-    /// See `BackupRetention.doubted`.
+    /// The names of the files that are truncated or were never read back; see `BackupRetention.doubted`.
     package var doubted: Set<String>
-    /// See `BackupRetention.abandoned`.
+    /// The members that no longer write snapshots; see `BackupRetention.abandoned`.
     package var abandoned: [MemberID] = []
 
     package init(_ files: [BackupFile], for maker: BackupRetention.Maker, history: UInt64, lineage: BackupLineage) {

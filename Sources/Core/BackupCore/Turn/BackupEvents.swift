@@ -119,6 +119,7 @@ package enum BackupEvent: Sendable {
     case failed(BackupFailure)
 }
 
+/// Another member's response to the request for its backup settings and lag.
 package struct PeerAnnouncement: Sendable {
     package let id: MemberID
     /// Nil if the member's release does not support the request.

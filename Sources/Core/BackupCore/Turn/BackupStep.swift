@@ -53,9 +53,9 @@ package struct LocationFacts: Sendable {
 /// The status that a member publishes. It stays correct while a lane hangs, because it contains times and not ages.
 package struct BackupStatus: Sendable {
     package var facts = LocationFacts()
-    /// 0 unless this member makes the snapshots.
+    /// The time between two snapshots; 0 unless this member takes them.
     package var intervalSeconds = 0
-    /// 0 unless this member sends the changes.
+    /// The time between two incremental files; 0 unless this member writes them.
     package var changesMilliseconds = 0
     /// The calendar time of the newest snapshot's state; 0 if none is known.
     package var lastSuccessSeconds = 0
@@ -63,7 +63,7 @@ package struct BackupStatus: Sendable {
     var lossSince: Int?
     /// True if the backlog contains only unsent entries. A follower's backlog also contains sent ones.
     var countsBacklog = false
-    /// See `LagMonitor.notedSince`.
+    /// The start of an unusually long backup lag; see `LagMonitor.notedSince`.
     var notedSince: Int?
 
     func lagStart(_ backlog: ChangeBacklog) -> Int? {

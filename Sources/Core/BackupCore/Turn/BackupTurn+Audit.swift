@@ -2,7 +2,7 @@ import MartletPrimitives
 
 /// What a leader has seen of its chain, and when. `AuditPace` explains probes and audits.
 struct AuditState: Sendable {
-    /// See `ChainAudit.sound`.
+    /// The next audit needs no file that begins before this entry; see `ChainAudit.sound`.
     private(set) var start = LogIndex.zero
     /// The number of names that an audit lists.
     private(set) var nameCount = 0

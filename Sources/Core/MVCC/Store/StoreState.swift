@@ -146,7 +146,7 @@ struct StoreState: ~Copyable {
         tail.record(main: revision.main, sub: revision.sub) ?? cache[revision]
     }
 
-    /// See `StoreNumbers.liveBytes`.
+    /// The size that the quota limits, including the history of keys; see `StoreNumbers.liveBytes`.
     var liveBytes: Int { index.recordBytes + index.versionCount * Store.versionOverheadBytes + metaBytes }
 
     var unpersistedBytes: Int { tailBytesAdded - tailBytesPersisted }

@@ -6,7 +6,7 @@ import Synchronization
 
 /// State of other threads that `ApplyTurn` needs, read once per turn.
 package struct ApplyView: Sendable {
-    /// See `RaftView.awaitsApplied`.
+    /// True if the replica must hear of each applied entry at once; see `RaftView.awaitsApplied`.
     package var isAwaited = false
     /// This member does not lead. It may be far behind the others without knowing it.
     package var isFollower = false
@@ -82,7 +82,7 @@ package struct ApplyUpkeep {
     /// The longest time between two turns. The backend thread also wakes the apply thread after each commit.
     private static let tickNanoseconds: UInt64 = 1_000_000_000
 
-    /// The bytes that count against the quota, to be published.
+    /// The bytes that count against the quota, including the history of keys. The owner publishes this number.
     package var liveBytes = 0
     /// The part of `liveBytes` that decides whether a write is admitted, to be published. See `SpaceAlarms`.
     package var countedBytes = 0

@@ -28,8 +28,8 @@ package struct AlarmProposal: Equatable, Sendable {
 /// once the removal has ended and the store has then stayed too large for a while. The leader guards the quota
 /// meanwhile.
 ///
-/// A store-only member raises neither alarm. The quota alarm would stop the servers' writes, and the disk alarm would
-/// make them compact their history.
+/// A store-only member raises neither alarm. The quota alarm would stop the k3s servers' writes, and the disk alarm
+/// would make them compact their history.
 ///
 /// Owner: `ApplyTurn`.
 struct SpaceAlarms {
@@ -50,6 +50,7 @@ struct SpaceAlarms {
         self.member = member
     }
 
+    /// Checks the quota and the disk, and adds the alarms to raise or to clear to `upkeep`.
     mutating func watch(
         _ numbers: StoreNumbers, _ applied: AppliedView, _ view: ApplyView, now: UInt64, into upkeep: inout ApplyUpkeep
     ) {
@@ -78,7 +79,8 @@ struct SpaceAlarms {
         }
     }
 
-    /// The size that is compared with the quota.
+    /// Returns the size that is compared with the quota. That is `liveBytes`, which includes the history of keys,
+    /// except on a follower that may still be catching up.
     private mutating func countedBytes(_ numbers: StoreNumbers, _ view: ApplyView, now: UInt64) -> Int {
         let isExceeded = quota.isExceeded(liveBytes: numbers.liveBytes, growth: 0)
         if isExceeded, numbers.isSwept {

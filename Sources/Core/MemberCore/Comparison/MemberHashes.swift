@@ -8,9 +8,9 @@ package struct MemberHashes: Sendable, Equatable {
     /// so version 0.3 treats it as a mark on which all members agree.
     private static let copyMark = StateHashMark(index: .zero, hash: 0x636f_7079)
 
-    /// Ascending by index.
+    /// The state hashes, in ascending order of their log indexes.
     package var marks: [StateHashMark]
-    /// See `StateHashes.areOfCopy`.
+    /// True if the store is an unconfirmed copy of another member's store; see `StateHashes.areOfCopy`.
     package var isCopy: Bool
 
     package init(_ marks: [StateHashMark] = [], isCopy: Bool = false) {

@@ -28,7 +28,7 @@ package struct SnapshotReceiver {
 
     var offer: Message
     var clusterID: UInt64
-    /// See `StateMachine.bootstrap`.
+    /// The cluster's bootstrap ID (`MetaKeys.bootstrap`); 0 while it is unknown.
     var bootstrap: UInt64
     /// The last entry that this member knows to be committed. It has all entries through there.
     var committed: EntryID

@@ -46,7 +46,7 @@ package struct RaftView: Equatable, Sendable {
     /// See `Replica.isRecovering` and `Replica.isEmpty`.
     package var isRecovering = false
     package var isEmpty = false
-    /// See `CommitMonitor`.
+    /// True if the leader's entries reach no majority, although a majority responds; see `CommitMonitor`.
     package var isCommitStalled = false
     /// See `Replica.isAcceptingLoss` and `Replica.longerMember`.
     package var isAcceptingLoss = false

@@ -36,7 +36,7 @@ package enum LeaderRequest: Sendable {
         }
     }
 
-    /// Nil when the count of bytes is no multiple of eight.
+    /// Decodes a list of 64-bit numbers. Returns nil if the number of bytes is not a multiple of eight.
     package static func unpack(_ bytes: Bytes) -> [Int64]? {
         guard bytes.count % 8 == 0 else { return nil }
         return bytes.withUnsafeBytes { buffer in

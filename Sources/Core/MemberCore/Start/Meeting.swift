@@ -53,11 +53,11 @@ package enum Meeting: Sendable, Equatable {
 
     /// Both belong to one cluster, or the member has dialled itself.
     case together
-    /// They are not known to descend from one cluster.
+    /// The two members are not known to descend from one cluster.
     case strangers
-    /// They descend from one cluster and belong to two, of which at most one serves.
+    /// The two members descend from one cluster and belong to two, of which at most one serves.
     case apart
-    /// They descend from one cluster, and both serve. Only the operator can choose.
+    /// The two members descend from one cluster, and both serve. Only the operator can choose.
     case split(ClusterRelation)
     case givesWay(Reason)
 

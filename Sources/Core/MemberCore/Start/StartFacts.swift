@@ -57,12 +57,12 @@ package struct StartFacts: Sendable, Equatable {
 
     /// The condition of the store. The texts name the file and the fault.
     package enum Store: Sendable, Equatable {
-        /// It has no applied entry, or does not exist, and no log shows that it had one.
+        /// The store has no applied entry, or does not exist, and no log shows that it had one.
         case empty
         case sound
-        /// It is damaged, cannot be read, or is gone.
+        /// The store is damaged, cannot be read, or is gone.
         case lost(String)
-        /// It is not understood, or the system refuses it. Another member's store would not help.
+        /// The store's format is not understood, or the system refuses it. Another member's store would not help.
         case unusable(String)
     }
 
@@ -75,9 +75,9 @@ package struct StartFacts: Sendable, Equatable {
         /// The log belongs to a member that has bootstrapped a cluster and has never had a leader.
         case untouched
         case sound
-        /// It is damaged, cut, cannot be read, or is gone.
+        /// The log is damaged or truncated, cannot be read, or is gone.
         case lost(String)
-        /// It is not understood, belongs to another store, or the system refuses it.
+        /// The log is not understood, belongs to another store, or the system refuses it.
         case unusable(String)
     }
 
@@ -163,7 +163,7 @@ package struct StartFacts: Sendable, Equatable {
         package var ownAddress = Reply.notAsked
         /// See `AddressSurvey.recordedURLs`; empty until `ownAddress` was asked.
         package var recordedURLs: [String] = []
-        /// See `AddressSurvey.predatesMove`.
+        /// True if the cluster has moved this member elsewhere without this disk; see `AddressSurvey.predatesMove`.
         package var predatesMove = false
 
         package init() {}
@@ -183,7 +183,7 @@ package struct StartFacts: Sendable, Equatable {
         case met(Membership)
         /// Another member of this one's cluster serves a restore of its history.
         case superseded
-        /// See `Meeting.Reason.outgrown`.
+        /// This member is alone, and a cluster that descends from its data expects a member at its address.
         case outgrown
         /// An `AddressSurvey` has found another process at the member's address, or a move that its disk has missed.
         case addressInDoubt(predatesMove: Bool)

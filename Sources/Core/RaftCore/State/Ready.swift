@@ -39,7 +39,7 @@ package struct ReadState: Sendable, Hashable {
 ///    before (with a sync if `mustSync`); it may take further Readys meanwhile;
 /// 3. once *that and every Ready before* is durable, calls `Raft.appendDurable(through: number)` and sends
 ///    `messagesAfterAppend`. A Ready without `needsAppend` has no `messagesAfterAppend` unless one before it is still
-///    in flight; calling `appendDurable` for it alone is then not required (a later number covers it);
+///    in flight; calling `appendDurable` for a Ready without `needsAppend` is not required (a later number covers it);
 /// 4. applies `committed` (after those of all Readys before), and calls `Raft.applied(through:)`;
 /// 5. responds to `readStates` when the state machine has applied their index.
 package struct Ready: Sendable {
@@ -57,10 +57,12 @@ package struct Ready: Sendable {
     package var messages: [Message]
     /// Messages to other members that must wait until this Ready and those before it are durable.
     package var messagesAfterAppend: [Message]
-    /// Entries to apply: committed, and durable here. At most `applyBatchBytesMax` (at least one entry).
+    /// The entries to apply, which are committed and durable on this member. Their size is limited by the
+    /// configuration's `applyBatchBytesMax`, which a single entry may exceed.
     package var committed: [Entry]
     package var readStates: [ReadState]
-    /// Contexts of local reads without a response, because this member no longer leads. Ask again.
+    /// The contexts of this member's `readIndex` calls that get no response, because it no longer leads. The caller
+    /// must repeat them.
     package var abortedReads: [UInt64]
 
     /// True when there is something to make durable.

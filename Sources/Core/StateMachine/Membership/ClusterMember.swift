@@ -7,9 +7,9 @@ package import MartletPrimitives
 package struct ClusterMember: Sendable, Equatable {
     /// What a member is for. It is set when the member is added. The numbers are stored.
     package enum Role: UInt64, Sendable {
-        /// It serves clients, and may lead.
+        /// The member serves clients, and may lead.
         case server = 0
-        /// It votes and keeps all data, and leads only until a server can. It runs on a host with the package.
+        /// The member votes and keeps all data, and leads only until a server can. It runs on a host with the package.
         case storeOnlyHost = 1
         /// Like `storeOnlyHost`, but it runs in a container. The two differ only in the advice that messages give.
         case storeOnlyContainer = 2

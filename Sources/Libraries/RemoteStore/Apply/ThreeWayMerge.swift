@@ -21,7 +21,9 @@ struct ThreeWayMerge: Sendable {
     private let hidesValues: Bool
 
     /// - Parameters:
-    ///   - last: the manifest that was applied last; nil if unknown.
+    ///   - last: the manifest that was applied last; nil if unknown. A large manifest is stored with digests in place
+    ///     of its long values (`ManifestOutline`). `LastApplied.manifest` has put back the values that `live` or
+    ///     `wanted` still contains, so a remaining digest differs from both.
     ///   - wanted: the new manifest.
     ///   - live: the stored object.
     ///   - mergesLists: true for built-in kinds, whose lists are known.
@@ -33,7 +35,7 @@ struct ThreeWayMerge: Sendable {
         result = live
 
         // Nulls are never stored, so they are dropped from the last manifest. The new manifest keeps its nulls, which
-        // the merge treats as removals.
+        // the merge treats as removals. Exact keys keep apart field names that differ only in their Unicode form.
         let known = last?.withoutNulls.withExactKeys
         result = merge(last: known, wanted: wanted.withExactKeys, live: live.withExactKeys, path: "").withPlainKeys
     }

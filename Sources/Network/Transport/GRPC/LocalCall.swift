@@ -23,7 +23,7 @@ package final class LocalCall {
 
     /// The client's connection, from which services can identify the user.
     let connection: ConnectionInfo?
-    /// See `RPCCall.origin`.
+    /// The connection that has caused the call, for statistics only; see `RPCCall.origin`.
     package var origin: ConnectionInfo?
     /// The user for whom the call is made, in a type of the application. It replaces tokens and certificates.
     package var principal: (any Sendable)?

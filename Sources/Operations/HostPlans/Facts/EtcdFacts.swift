@@ -22,9 +22,9 @@ package struct EtcdFacts: Sendable {
     package var others: [StoreFacts.Member] = []
     /// True if the cluster has removed this member.
     package var isRemoved = false
-    /// The other members that do not serve.
+    /// The other members that do not serve a linearizable read.
     package var silent: [UInt64] = []
-    /// The other members whose peer port takes no connection from this host.
+    /// The other members that are `silent`, or whose peer port accepts no connection from this host.
     package var unreached: [UInt64] = []
     package var alarms: [String] = []
     /// A mount point at or below the directory `member`, which keeps that directory from being moved aside.

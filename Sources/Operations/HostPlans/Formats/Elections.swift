@@ -74,8 +74,8 @@ package struct Elections: Equatable, Sendable {
 
     static func flag(of argument: String) -> String { String(argument.drop { $0 == "-" }.prefix { $0 != "=" }) }
 
-    /// Returns whether a candidate of this k3s waits for the duration that the leader has written into its Lease. Before
-    /// 1.27 it waits for its own. Source: `tryAcquireOrRenew` in client-go's package `leaderelection`.
+    /// Returns whether a candidate of this k3s waits for the duration that the leader has written into its Lease.
+    /// Before 1.27 it waits for its own. Source: `tryAcquireOrRenew` in client-go's package `leaderelection`.
     ///
     /// - Parameter version: Such as `1.36.1` or `v1.36.1+k3s1`. The result is nil if it is empty.
     package static func respectsHolder(_ version: String) -> Bool? {

@@ -8,8 +8,8 @@ import MartletPrimitives
 ///
 /// The code of a store-only member has no `secret`, so 0.6.0 refuses it.
 ///
-/// Format: the join token, a dot, then in Base64 for URLs lines of `Settings` and their CRC-32C in hexadecimal. `suffix`
-/// follows if 0.6.0 must refuse the code, because it would not set the election timers that the cluster needs.
+/// Format: the join token, a dot, then in Base64 for URLs lines of `Settings` and their CRC-32C in hexadecimal.
+/// `suffix` follows if 0.6.0 must refuse the code, because it would not set the election timers that the cluster needs.
 package struct Invitation: Equatable, Sendable {
     private static let suffix: String = ".timers"
 

@@ -3,13 +3,13 @@ import RemoteStore
 
 /// The reason why a written key is gone again, terminating, or replaced.
 enum RemovalCause: Hashable, Comparable {
-    /// Its controller removes such objects in its ordinary work.
+    /// The object's controller removes such objects in its ordinary work.
     case ordinary
     /// The namespace or definition with this key was deleted again.
     case container(Bytes)
     /// The owner, claim or Service with this key is gone.
     case holder(Bytes)
-    /// Its owner is back, but the garbage collector remembers the owner as deleted.
+    /// The object's owner is back, but the garbage collector remembers the owner as deleted.
     case collector
     /// The API server removed the IPAddress as stale, because it saw the address before its Service.
     case addressWasSwept

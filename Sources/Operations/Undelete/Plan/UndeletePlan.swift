@@ -4,7 +4,7 @@ import RemoteStore
 /// The reason why a missing key does not come back.
 enum Omission: Hashable, Comparable {
     case controlledPod, opaquePod, event, lease, expires, terminating, ownerIsGone
-    /// Its namespace or definition, which has this key, is missing or terminating in the target.
+    /// The object's namespace or definition, which has this key, is missing or terminating in the target.
     case containerIsGone(Bytes)
     case containerIsTerminating(Bytes)
     /// The IPAddress with this key belongs to another Service now.
@@ -115,7 +115,7 @@ struct UndeletePlan {
         return now.continues(object) && now.createRevision != object.createRevision
     }
 
-    /// In the order of their keys.
+    /// Returns the objects with this fate, sorted by key.
     func objects(_ fate: Fate) -> [StoredObject] {
         selection.chosen.filter { fates[$0] == fate }.map { selection.objects[$0] }
     }

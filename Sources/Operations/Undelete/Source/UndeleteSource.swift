@@ -28,7 +28,7 @@ package struct UndeleteSource {
     /// The point in the backups from which a search goes backwards.
     private struct SearchStart {
         let chain: BackupChain
-        /// Nil for the chain's last revision.
+        /// The newest revision to read; nil for the chain's last revision.
         var limit: Int64?
         /// The histories from which the chain's history was restored. The search continues in them.
         var ancestors: [Ancestor] = []

@@ -116,7 +116,7 @@ enum ClusterWorkloads {
     private static func idle(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try await context.cluster.start()
         let follower = context.cluster.members[(try await context.cluster.leader() + 1) % 3]
-        // Martlet pauses its heartbeats after 10 s. A minute covers the periods of all its timers.
+        // Martlet pauses its heartbeats after 10 s. Three times `idle`'s 20 s cover the periods of all its timers.
         try? await Task.sleep(for: .seconds(max(1, 15 * context.scale)))
         return try await LightWorkloads.idle(follower, scale: 3 * context.scale)
     }

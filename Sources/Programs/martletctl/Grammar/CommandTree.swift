@@ -5,8 +5,8 @@ import MartletToolSupport
 /// appear before and between the names, and a name may be abbreviated.
 struct CommandTree {
     /// The names that may be shortened, by their group. Only etcd's own names count, so that a command of Martlet never
-    /// changes the meaning of a script for etcd. Names of etcd 3.5 come first, because later ones made some of its short
-    /// forms ambiguous.
+    /// changes the meaning of a script for etcd. Names of etcd 3.5 come first, because later ones made some of its
+    /// short forms ambiguous.
     private static let abbreviable: [String: [String]] = [
         "etcdctl": [
             "alarm auth check compaction defrag del elect endpoint get help lease lock make-mirror member move-leader "

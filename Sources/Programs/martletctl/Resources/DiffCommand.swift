@@ -31,7 +31,8 @@ struct DiffCommand: AsyncParsableCommand {
     /// Thrown if the manifests differ from the store. It is the only outcome of `diff` with the exit code 1.
     struct Difference: Error {}
 
-    /// True if the arguments ask for `diff`, even if they have an error.
+    /// True if the arguments ask for `diff`, even if they are invalid. An error in the arguments must then exit with 2,
+    /// because 1 means a difference.
     static func isMeant(by line: [String]) -> Bool {
         guard line.contains("diff") else { return false }
         // An unknown flag before the command takes the command's name for its value.

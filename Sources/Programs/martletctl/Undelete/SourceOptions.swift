@@ -79,8 +79,8 @@ struct OriginOptions: ParsableArguments {
     }
 }
 
-/// The flags that name a moment in the source. They do not contain `OriginOptions`, because each level of groups doubles
-/// the time for parsing a command line.
+/// The flags that name a moment in the source. They do not contain `OriginOptions`, because each level of groups
+/// doubles the time for parsing a command line.
 struct MomentOptions: ParsableArguments {
     @Option(help: "Take the state right after this revision.")
     var toRevision: Int64?

@@ -1,6 +1,6 @@
 /// The certificates and addresses with which clients and peers connect to one member.
 package struct AccessReport: Report {
-    /// True if the cluster has a CA of its own.
+    /// True if the cluster issues its own certificates, as a cluster with join tokens does.
     package var hasOwnAuthority = false
     /// Why the member cannot renew its certificates; empty if it can.
     package var renewalFault = ""

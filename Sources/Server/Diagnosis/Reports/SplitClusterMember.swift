@@ -1,7 +1,7 @@
 /// A running member of another cluster that descends from the same data as the reporting member's cluster.
 package struct SplitClusterMember: Report {
     package var name = ""
-    /// Its peer URL, or the address from which it connects.
+    /// The member's peer URL, or the address from which it connects.
     package var place = ""
     /// The relation of its cluster to the reporting member's cluster: "descendant", "ancestor" or "sibling".
     package var kinship = ""

@@ -2,7 +2,7 @@
 package struct EndpointView: Sendable {
     package var endpoint: String
     package var cluster = ""
-    /// See `ClusterReport.bootstrap`.
+    /// Identifies the cluster's history; see `ClusterReport.bootstrap`.
     package var bootstrap = ""
     package var member = ""
     /// The start of the member's process; nil if it is unknown.

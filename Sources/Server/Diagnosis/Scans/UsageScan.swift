@@ -39,6 +39,7 @@ package final class UsageScan: StoreScan {
         report.recentSeconds = recent.seconds
     }
 
+    /// Does a bounded part of the scan. Returns the report once the scan is complete, and nil until then.
     package func step(_ source: ScannedStore) throws(StoreError) -> (any Report)? {
         if var walk = history.take() {
             if try walk.step(source, count) { history = walk }

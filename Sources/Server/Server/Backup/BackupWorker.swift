@@ -10,7 +10,8 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Performs the actions of one lane of a `BackupTurn`. It decides nothing.
+/// Performs the actions of one lane of a `BackupTurn`: either those for snapshots or those for incremental files. Each
+/// lane has its own thread. The worker only does the I/O, and `BackupTurn` makes all decisions.
 final class BackupWorker: @unchecked Sendable {
     // Only the lane's thread uses `location` and `held`.
     private static let persistPollMilliseconds = 10
@@ -18,12 +19,12 @@ final class BackupWorker: @unchecked Sendable {
     /// An upload may keep the store's image open for one interval, or for this time if that is more.
     private static let uploadSecondsMin = 3600
 
-    /// The image that is being uploaded.
+    /// The consistent view of the store that is being uploaded as a snapshot.
     private final class Held {
         var image: HeldImage?
     }
 
-    /// The announcements of the other members, which arrive on an event loop.
+    /// The backup settings and the lag that the other members announce. The responses arrive on an event loop.
     private final class Responses: Sendable {
         let list = Mutex<[PeerAnnouncement]>([])
     }

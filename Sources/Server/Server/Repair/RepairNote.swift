@@ -14,7 +14,7 @@ struct RepairNote: Equatable {
 
     var clusterID: UInt64
     var memberID: MemberID
-    /// See `StateMachine.bootstrap`.
+    /// The cluster's bootstrap ID (`MetaKeys.bootstrap`); 0 if it is unknown.
     var bootstrap: UInt64 = 0
     var members: [ClusterMember] = []
     /// The `RepairAge.number` of each recent repair, the newest last.

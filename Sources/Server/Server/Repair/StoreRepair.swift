@@ -27,7 +27,7 @@ final class StoreRepair: AbsentMember {
     private static let reportInterval = TimeAmount.seconds(10)
 
     private struct State {
-        /// Nil while no image arrives.
+        /// The bytes received of another member's store; nil while no transfer is in progress.
         var receivedBytes: Int?
         /// The reason to end the repair, once the refused image is removed.
         var refusal: StartError?
@@ -218,6 +218,6 @@ extension StoreRepair: StoreRecipient {
 /// How far a repair has come, for the metrics and the console of the repairing member.
 struct RepairProgress {
     var receivedBytes = 0
-    /// See `IncomingStore.obstacle`.
+    /// The reason why no transfer of a store may begin now; nil if one may.
     var obstacle: String?
 }

@@ -10,7 +10,7 @@ struct OpenedMember {
     let repairAttempt: Bool?
     /// The histories from which the store was restored, and those that a restore has replaced (`Ancestor.history`).
     let ancestors: [UInt64]
-    /// See `StartMarker.beside`.
+    /// True if this member was restored while the old cluster may keep running; see `StartMarker.beside`.
     let isBeside: Bool
     /// See `StartFacts.storedAddress`.
     let storedAddress: AddressRecord?

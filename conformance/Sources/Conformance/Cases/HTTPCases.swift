@@ -3,7 +3,7 @@ import MartletClient
 import MartletEtcdAPI
 import MartletTransport
 
-/// Cases of the http area that cannot be written as data.
+/// Cases of the http area that cannot be written as YAML in conformance/cases.
 enum HTTPCases {
     static let all: [Case] = [
         Case(

@@ -5,7 +5,7 @@ import MartletTransport
 import MartletWire
 import SwiftProtobuf
 
-/// Cases of the kv and range areas that cannot be written as data.
+/// Cases of the kv and range areas that cannot be written as YAML in conformance/cases.
 enum KVCases {
     static let all: [Case] = [
         Case(

@@ -2,8 +2,8 @@ import FoundationEssentials
 import MartletEtcdAPI
 import MartletTransport
 
-/// Cases of the area `kubernetes` about single objects that cannot be written as data. The rules of `KubernetesCases`
-/// apply.
+/// Cases of the area `kubernetes` about single objects that cannot be written as YAML in conformance/cases. The rules
+/// of `KubernetesCases` apply.
 enum KubernetesObjectCases {
     static let all: [Case] = [
         Case(

@@ -6,7 +6,7 @@ import MartletWire
 import NIOCore
 import SwiftProtobuf
 
-/// Cases of the lease area that cannot be written as data.
+/// Cases of the lease area that cannot be written as YAML in conformance/cases.
 enum LeaseCases {
     static let all: [Case] = [
         Case(

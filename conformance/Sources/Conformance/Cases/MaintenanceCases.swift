@@ -10,7 +10,7 @@ import MartletWire
 import NIOCore
 import SwiftProtobuf
 
-/// Cases of the maintenance area that cannot be written as data.
+/// Cases of the maintenance area that cannot be written as YAML in conformance/cases.
 enum MaintenanceCases {
     static let all: [Case] = [
         Case(

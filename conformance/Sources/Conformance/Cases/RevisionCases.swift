@@ -2,7 +2,7 @@ import FoundationEssentials
 import MartletEtcdAPI
 import MartletTransport
 
-/// Cases of the revisions area that cannot be written as data.
+/// Cases of the revisions area that cannot be written as YAML in conformance/cases.
 enum RevisionCases {
     static let all: [Case] = [
         Case(

@@ -2,9 +2,9 @@
 ///
 /// A step is a map with one action and the fields that belong to it. `save: {rev: header.revision}` stores parts of the
 /// response in variables.
-/// - `call: KV/Put` makes a unary call with `request` and `metadata`, and expects `response` or `error: {code, message}`.
-///   `timeout` is the deadline in milliseconds. `endpoint: other` calls another member. `eventually` is the time in
-///   milliseconds for which the call is repeated until the response is as expected.
+/// - `call: KV/Put` makes a unary call with `request` and `metadata`, and expects `response` or
+///   `error: {code, message}`. `timeout` is the deadline in milliseconds. `endpoint: other` calls another member.
+///   `eventually` is the time in milliseconds for which the call is repeated until the response is as expected.
 /// - `put: {a: "1", b: ["2", "3"]}`, `delete: a` and `compact: $rev` are short forms of calls.
 /// - `grant: NAME` grants a lease for `ttl` seconds, and stores its ID in the variable NAME.
 /// - `watch: NAME` creates a watch with `create` on the stream NAME, and opens the stream first if necessary.
@@ -15,8 +15,8 @@
 /// - `http: GET /health` expects `status`, `headers`, `text` or `json`. The request has `body`, which
 ///   `{$raw: TEXT}` sends unchanged, and the headers in `metadata`.
 /// - `sleep: 100` waits for 100 milliseconds.
-/// - `repeat: 5` runs `steps` five times with the variable `i` from 0 to 4. `retry: 5` runs `steps` until none fails, up
-///   to five times.
+/// - `repeat: 5` runs `steps` five times with the variable `i` from 0 to 4. `retry: 5` runs `steps` until none fails,
+///   up to five times.
 struct Step: Sendable {
     enum Action: String, CaseIterable {
         case call, put, delete, compact, grant, watch, open, send, expect, events, silence, finish, cancel, ended, http

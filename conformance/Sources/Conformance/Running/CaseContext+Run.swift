@@ -1,8 +1,9 @@
 import MartletTransport
 
 extension CaseContext {
-    /// Runs a case until it returns, its time is up, `hasCrashed` is true, or the task is cancelled. Afterwards the
-    /// case can send no more requests. Returns the outcome, and the calls that led to a failure.
+    /// Runs a case until it returns, its time is up, `hasCrashed` reports that the server has crashed, or the task is
+    /// cancelled. Afterwards the case can send no more requests. Returns the outcome, and the calls that led to a
+    /// failure.
     func run(_ item: Case, hasCrashed: @escaping @Sendable () -> Bool) async -> (outcome: Outcome, calls: [Exchange]) {
         let transcript = Transcript()
         let error = await Transcript.$current.withValue(transcript) { await failure(of: item, hasCrashed) }

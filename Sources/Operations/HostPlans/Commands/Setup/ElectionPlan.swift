@@ -1,8 +1,8 @@
 /// Chooses a server's election timers, so that no component ever has two leaders.
 ///
 /// A leader stops acting at most `hold` seconds after its last renewal, and a candidate takes over after a Lease's
-/// duration. From k3s 1.27 on that is the leader's duration, so all timers mix. An older candidate uses its own, which must
-/// then be at least every other server's `hold`. Such a cluster goes through `Timers.transitional`, in two rounds.
+/// duration. From k3s 1.27 on that is the leader's duration, so all timers mix. An older candidate uses its own, which
+/// must then be at least every other server's `hold`. Such a cluster goes through `Timers.transitional`, in two rounds.
 package struct ElectionPlan {
     /// Another server.
     private struct Peer {

@@ -8,7 +8,7 @@ package final class AppliedStatus: Sendable {
     package let appliedIndex: Atomic<UInt64>
     /// The member started without a store. It serves no clients, and restarts when it has received a snapshot.
     package let isJoining: Bool
-    /// Bytes that count against the quota.
+    /// The bytes that count against the quota, including the history of keys.
     package let liveBytes = Atomic<Int>(0)
     /// See `ApplyUpkeep.countedBytes`.
     package let countedBytes = Atomic<Int>(0)

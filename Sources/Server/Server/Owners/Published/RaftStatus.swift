@@ -23,7 +23,7 @@ package final class RaftStatus: Sendable {
     /// See `RaftView.isRecovering` and `RaftView.isEmpty`.
     let isRecovering = Atomic<Bool>(false)
     let isEmpty = Atomic<Bool>(true)
-    /// See `CommitMonitor`.
+    /// True if the leader's entries reach no majority, although a majority responds; see `CommitMonitor`.
     let isCommitStalled = Atomic<Bool>(false)
     static let commitStallText = "entries reach no majority, although heartbeats do"
     /// The peers that recover their logs, as the leader knows it; empty on other members. Written once a tick.

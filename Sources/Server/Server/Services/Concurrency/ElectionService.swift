@@ -73,7 +73,7 @@ extension ServiceClient {
     struct Leader {
         /// The revision of the response's header.
         let revision: Int64
-        /// Nil without a leader.
+        /// The key of the election's leader; nil if there is no leader.
         let key: Bytes?
         /// A `LeaderResponse`; nil without a leader.
         let response: Bytes?
