@@ -29,7 +29,8 @@ struct ObjectCheck {
         guard count > 0 else { return }
         let finding = Finding(
             .critical, Self.rule,
-            "The API server cannot decode \(count) object\(count == 1 ? "" : "s"): \(examples.joined(separator: "; ")).",
+            "The API server cannot decode \(count) object\(count == 1 ? "" : "s"): "
+                + "\(examples.joined(separator: "; ")).",
             why: "Lists of such a kind fail in all namespaces, and kubectl cannot delete the object.",
             remedy: "Delete each one with this command, giving its kind, name and namespace. Then create it again "
                 + "with kubectl:",

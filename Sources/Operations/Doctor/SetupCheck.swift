@@ -61,8 +61,8 @@ package struct SetupCheck {
         guard let old = host.lostAddress else { return nil }
         let new = host.addresses.first ?? ""
         let ofAll =
-            " If the other hosts have new addresses too, run it on each, and on one of them add --moved NAME=ADDRESS,... "
-            + "with the names and new addresses of the others."
+            " If the other hosts have new addresses too, run it on each, and on one of them add --moved "
+            + "NAME=ADDRESS,... with the names and new addresses of the others."
         return Finding(
             isServing ? .warning : .critical, .addressLost,
             "This host has the new address \(new), and its member still has \(old).",

@@ -51,8 +51,8 @@ extension StepRunner {
         let responding = hosts.filter { !HostNetwork.leadsHere($0) }.sorted()
         guard !responding.isEmpty else { return }
         throw CommandError.failure(
-            "\(responding.joined(separator: " and ")) is being restored too, or has started its member. Restore only one "
-                + "host, and add the others with `martletctl invite`")
+            "\(responding.joined(separator: " and ")) is being restored too, or has started its member. Restore only "
+                + "one host, and add the others with `martletctl invite`")
     }
 
     func releasePorts() {

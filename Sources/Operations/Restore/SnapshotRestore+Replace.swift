@@ -139,7 +139,8 @@ extension SnapshotRestore {
         // The log belongs to the old store, so a second salvage must read that one.
         let remedy =
             salvages
-            ? "salvage \(kept ?? "the old data") into this directory, and name the log with both --salvage-wal-dir and --wal-dir"
+            ? "salvage \(kept ?? "the old data") into this directory, and name the log with both "
+                + "--salvage-wal-dir and --wal-dir"
             : "run this command again with that flag"
         return "the member's log is not in its data directory. If it has --wal-dir, \(remedy)"
     }

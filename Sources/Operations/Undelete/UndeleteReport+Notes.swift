@@ -112,8 +112,8 @@ extension UndeleteReport {
 
         if !plan.awaitingOwners.isEmpty {
             notes.append(
-                "These objects get their owner references a few seconds later. If the command is interrupted, repeat it: "
-                    + "\(Self.names(objects(plan.awaitingOwners).map { registry.title(of: $0.key) })).")
+                "These objects get their owner references a few seconds later. If the command is interrupted, repeat "
+                    + "it: \(Self.names(objects(plan.awaitingOwners).map { registry.title(of: $0.key) })).")
         }
 
         if !plan.returningOwners.isEmpty {
@@ -128,7 +128,8 @@ extension UndeleteReport {
         var notes = Self.note(
             "These objects exist, but are terminating. Repeat the command when they are gone", plan.terminating)
         notes += Self.note(
-            "Not checked, because they cannot be read here: the owners of these objects, and whether they were terminating",
+            "Not checked, because they cannot be read here: the owners of these objects, and "
+                + "whether they were terminating",
             written.filter(\.isOpaque))
 
         if !scope.isPrefix, !scope.isNamespace {

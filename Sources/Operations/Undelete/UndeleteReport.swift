@@ -43,7 +43,8 @@ package struct UndeleteReport {
         }
         if !scope.isPrefix, !scope.isContainer, plan.fate(of: scope.key) == .replaced {
             return
-                "\(scope.title) has been replaced by another object, with another UID, so the old one does not come back"
+                "\(scope.title) has been replaced by another object, with another UID, so the "
+                + "old one does not come back"
         }
 
         if !hasWork, existing.isEmpty, replaced.isEmpty {
@@ -110,7 +111,8 @@ package struct UndeleteReport {
             return "The deletion of \(scope.title) began \(time)with revision \(revision + 1)."
         case .unseenDeletion:
             return
-                "The deletion of \(scope.title) began after revision \(revision). The source lacks the changes in between."
+                "The deletion of \(scope.title) began after revision \(revision). The source "
+                + "lacks the changes in between."
         case .named:
             return "What is missing of \(scope.title) comes from the moment that you named."
         }
@@ -165,8 +167,8 @@ package struct UndeleteReport {
                 + (isAdvised ? " `\(remedy(key))` brings back both." : "")
         case .opaqueVolume:
             return
-                "Volumes that cannot be read here. Kubernetes may erase one whose claim is missing. When the claims are "
-                + "back, add --allow-unreadable."
+                "Volumes that cannot be read here. Kubernetes may erase one whose claim is missing. When the claims "
+                + "are back, add --allow-unreadable."
         }
     }
 

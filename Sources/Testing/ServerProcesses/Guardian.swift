@@ -14,7 +14,8 @@ package final class Guardian: Sendable {
     private static let script = """
         n='
         '; p=$n; m=$n; PATH=/usr/sbin:/sbin:$PATH
-        without() { case $1 in *"$n$2$n"*) printf '%s' "${1%%"$n$2$n"*}$n${1#*"$n$2$n"}x";; *) printf '%sx' "$1";; esac; }
+        without() { case $1 in *"$n$2$n"*) printf '%s' "${1%%"$n$2$n"*}$n${1#*"$n$2$n"}x";; \
+        *) printf '%sx' "$1";; esac; }
         while read -r a x; do case $a in
         p) p="$p$x$n";; m) m="$m$x$n";;
         -p) p=$(without "$p" "$x"); p=${p%x};;

@@ -73,8 +73,8 @@ package struct Remedies: Sendable {
         case .allowRepair(let member): "Start it without --auto-repair=false, or \(replacing(member))"
         case .keepOrRebuild(let member):
             "Its data in \(dataDirectory) is unchanged. To save that data, copy the directory, start the copy with "
-                + "--force-new-cluster --listen-peer-urls \(peerScheme)://127.0.0.1:23800, where the others do not reach "
-                + "it, and take a snapshot. To rejoin the others, \(rebuilding(member))"
+                + "--force-new-cluster --listen-peer-urls \(peerScheme)://127.0.0.1:23800, where the others do not "
+                + "reach it, and take a snapshot. To rejoin the others, \(rebuilding(member))"
         case .chooseCluster(let isForceLeftOn):
             "If its disk is not mounted, mount it. To serve these files, \(forcing(isForceLeftOn)). To return to that "
                 + "cluster instead, which gives up all writes to the new cluster, \(rebuilding(nil))"
@@ -82,8 +82,8 @@ package struct Remedies: Sendable {
             "If the restore was a mistake, stop the restored member, and here \(forcing(isForceLeftOn)). To join the "
                 + "restored cluster, which gives up the writes that its backup lacks, \(clearing), and \(adding)"
         case .followDescendant(let isForceLeftOn):
-            "To serve these files, stop the other members, and here \(forcing(isForceLeftOn)). To return to the cluster "
-                + "instead, which gives up the writes that only this image has, \(rebuilding(nil))"
+            "To serve these files, stop the other members, and here \(forcing(isForceLeftOn)). To return to the "
+                + "cluster instead, which gives up the writes that only this image has, \(rebuilding(nil))"
         case .findDataOrBootstrap:
             "If a disk is not mounted, mount it. If you have a backup, restore it. To create a new cluster without the "
                 + "old data, stop all members, on each host \(clearing), and start them again"
@@ -138,7 +138,8 @@ package struct Remedies: Sendable {
         let name: String = member.flatMap { $0.name.isEmpty ? nil : $0.name } ?? name
         if isSetUp {
             return
-                "stop it, run `martletctl invite --replace \(name)` at another member, and run its command on \(name)'s host"
+                "stop it, run `martletctl invite --replace \(name)` at another member, and run its "
+                + "command on \(name)'s host"
         }
         if hasOwnAuthority {
             return
@@ -148,8 +149,8 @@ package struct Remedies: Sendable {
         }
         return
             "stop it, \(clearing), run `martletctl member remove \(member.map { "\($0.id)" } ?? "ID")` and `martletctl "
-            + "member add \(name) --peer-urls \(member?.peerURLs.joined(separator: ",") ?? "URL")`, and start it with the "
-            + "settings that this prints"
+            + "member add \(name) --peer-urls \(member?.peerURLs.joined(separator: ",") ?? "URL")`, and start it with "
+            + "the settings that this prints"
     }
 
     private var adding: String {

@@ -17,8 +17,8 @@ package struct RevertPlan {
         if old.isTerminating { throw .failure("\(title) was being deleted at that moment: choose an earlier one") }
         guard live.mayBe(old) else {
             throw .failure(
-                "\(title) had another UID at that moment, so it was another object. `martletctl undelete` with the same "
-                    + "moment says how to get that one back")
+                "\(title) had another UID at that moment, so it was another object. `martletctl undelete` with the "
+                    + "same moment says how to get that one back")
         }
 
         guard !old.hasLease, !live.hasLease else { throw .failure("\(title) has a lease, which cannot be reverted") }

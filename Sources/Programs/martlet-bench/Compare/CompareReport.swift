@@ -46,7 +46,8 @@ struct CompareReport: Sendable {
         var text = "| workload | figure | unit | Martlet | etcd | ratio |\n|---|---|---|---:|---:|---:|\n"
         for row in rows { text += "| " + cells(row).joined(separator: " | ") + " |\n" }
         text +=
-            "\nMedians of \(rounds) rounds, servers in alternation on one machine. A ratio above 1 is in favour of Martlet.\n"
+            "\nMedians of \(rounds) rounds, servers in alternation on one machine. A ratio above 1 "
+            + "is in favour of Martlet.\n"
         return text + (notes + failures.map { "FAILED: \($0)" }).map { "\n\($0)\n" }.joined()
     }
 

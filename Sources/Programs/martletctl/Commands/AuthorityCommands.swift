@@ -165,7 +165,8 @@ struct CertificateIssueCommand: AsyncParsableCommand {
         Output.write(
             text: isTimed
                 ? "martlet-renew.timer renews it when half of its lifetime has passed.\n"
-                : "No timer renews it yet. Run this every hour: martletctl certificate renew --renewals-dir \(renewalsDir)\n"
+                : "No timer renews it yet. Run this every hour: martletctl certificate renew "
+                    + "--renewals-dir \(renewalsDir)\n"
         )
     }
 }

@@ -221,9 +221,9 @@ struct GetCommand: AsyncParsableCommand {
         commandName: "get", abstract: "Get a key or a range of keys",
         usage: "martletctl get KEY [RANGE_END] [<options>]",
         discussion: """
-            With a flag that only Kubernetes objects have, `martletctl get KIND` is `martletctl resource get KIND`: -A, \
-            --all-namespaces, -n, --namespace, -o, --output, -l, --selector, --watch, --resource, --storage-prefix, \
-            --chunk-size, or -w without a format.
+            With a flag that only Kubernetes objects have, `martletctl get KIND` is `martletctl resource get KIND`: \
+            -A, --all-namespaces, -n, --namespace, -o, --output, -l, --selector, --watch, --resource, \
+            --storage-prefix, --chunk-size, or -w without a format.
             """)
 
     @OptionGroup var arguments: GetArguments

@@ -12,8 +12,8 @@ struct LockCommand: AsyncParsableCommand {
         commandName: "lock", abstract: "Hold a lock until interrupted, or while a command runs",
         usage: "martletctl lock NAME [<options>] [COMMAND ...]",
         discussion: """
-            If the lock is lost, the command and its processes get SIGTERM, and SIGKILL two seconds later, and the exit \
-            code is 1. Otherwise it is the command's. Signals go to the command, and the lock is held until the \
+            If the lock is lost, the command and its processes get SIGTERM, and SIGKILL two seconds later, and the \
+            exit code is 1. Otherwise it is the command's. Signals go to the command, and the lock is held until the \
             command exits.
             """)
 

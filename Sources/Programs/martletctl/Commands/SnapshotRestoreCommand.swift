@@ -51,7 +51,10 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
     @Option(
         help:
-            "The member's name. Without it, --replace keeps the old name; otherwise it is \"\(SnapshotRestore.defaultName)\"."
+            """
+            The member's name. Without it, --replace keeps the old name; otherwise it is \
+            "\(SnapshotRestore.defaultName)".
+            """
     )
     var name: String?
 
@@ -64,7 +67,10 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(
         name: .customLong("initial-advertise-peer-urls"),
         help:
-            "List of this member's peer URLs to advertise to the rest of the cluster; by default \(SnapshotRestore.defaultPeerURL), or with --replace the old URLs."
+            """
+            List of this member's peer URLs to advertise to the rest of the cluster; by default \
+            \(SnapshotRestore.defaultPeerURL), or with --replace the old URLs.
+            """
     )
     var initialAdvertisePeerURLs: String?
 
@@ -158,8 +164,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
         let result = outcome.result
         var text =
-            "Snapshot restored to \(Self.withoutSlashes(dataDir)): member \(outcome.memberID.rawValue.hex()) of cluster "
-            + "\(result.clusterID.hex()), revision \(result.currentRevision)"
+            "Snapshot restored to \(Self.withoutSlashes(dataDir)): member \(outcome.memberID.rawValue.hex()) of "
+            + "cluster \(result.clusterID.hex()), revision \(result.currentRevision)"
         if result.compactRevision > 0 { text += ", compacted at \(result.compactRevision)" }
         Output.write(text: outcome.report)
         Output.write(Array((text + "\n").utf8))

@@ -173,8 +173,8 @@ package final class Salvage {
         }
         if source.unknownCount > 0 {
             report.warnings.append(
-                "the keys of \(source.unknownCount) damaged records are not known for sure: keys that are not listed may "
-                    + "be missing, have an older value, or be back after their deletion")
+                "the keys of \(source.unknownCount) damaged records are not known for sure: keys that are not listed "
+                    + "may be missing, have an older value, or be back after their deletion")
         }
         if replay.memberCount > 1 {
             report.warnings.append("the member was one of \(replay.memberCount): the others may have later writes")

@@ -84,7 +84,8 @@ extension Examination {
             add(
                 .note, .backupOtherHistory, text,
                 why:
-                    "They stay until you remove them, and a restore may need --history to choose between the histories.",
+                    "They stay until you remove them, and a restore may need --history to "
+                    + "choose between the histories.",
                 remedy: "If they belong to a cluster that still runs, leave them. Otherwise this shows what a removal "
                     + "would delete\(location.hint):",
                 command: "martletctl backup remove\(location.word) --history \(id)")

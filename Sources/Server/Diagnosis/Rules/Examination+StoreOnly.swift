@@ -21,9 +21,9 @@ extension Examination {
     func newAddress(of member: ObservedMember) -> (remedy: String, command: String) {
         let remedy: String =
             member.isContainer
-            ? "If its machine has a new address, recreate the container with that address after --store-only. Otherwise "
-                + "check that its two ports are published under their own numbers. On its machine, this shows the "
-                + "addresses:"
+            ? "If its machine has a new address, recreate the container with that address after --store-only. "
+                + "Otherwise check that its two ports are published under their own numbers. On its machine, this "
+                + "shows the addresses:"
             : "If the host has a new address, run martletctl setup there. On a host that you have set up by hand, "
                 + "write the address into --initial-advertise-peer-urls and --advertise-client-urls, and restart the "
                 + "member. On its host, this shows the addresses:"

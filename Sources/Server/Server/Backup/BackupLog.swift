@@ -43,17 +43,26 @@ struct BackupLog {
                 metadata: ["members": "\(members.joined(separator: ", "))"])
         case .forked(let files):
             logger.warning(
-                "the backup location has backups with changes that this member lacks, as after a start from a clone or an old copy of a disk; they are kept",
+                """
+                the backup location has backups with changes that this member lacks, as after a start from a clone or \
+                an old copy of a disk; they are kept
+                """,
                 metadata: ["to": "\(address)", "others": "\(files)"])
         case .otherHistories(let others, let mayHaveLostData, let beganEmpty):
             let cause = beganEmpty ? "this member has started empty beside" : "the backup location has"
             logger.log(
                 level: mayHaveLostData ? .warning : .info,
-                "\(cause) the backups of another history; they are kept, and `martletctl snapshot restore --history` restores them",
+                """
+                \(cause) the backups of another history; they are kept, and `martletctl snapshot restore \
+                --history` restores them
+                """,
                 metadata: ["to": "\(address)", "others": "\(BackupMetrics.describe(others))"])
         case .endedHistoryLivesOn(let history):
             logger.warning(
-                "the cluster from which this one was restored has continued to write backups to the same location; they are kept",
+                """
+                the cluster from which this one was restored has continued to write backups to the \
+                same location; they are kept
+                """,
                 metadata: ["to": "\(address)", "history": "\(history.hex(width: 16))"])
         }
     }

@@ -281,7 +281,8 @@ enum FlagTable {
             configuration.logRotation = text.isEmpty ? LogRotation() : try LogRotation(json: text)
         },
         .positiveDuration(
-            "warning-apply-duration", "warn of entries that take longer to apply", default: "100ms", \.slowApplySeconds),
+            "warning-apply-duration", "warn of entries that take longer to apply", default: "100ms",
+            \.slowApplySeconds),
         .positiveDuration(
             "warning-unary-request-duration", "warn of unary calls that take longer", default: "300ms",
             \.slowCallSeconds),

@@ -119,14 +119,14 @@ extension ServerConfiguration {
 
         if Self.isOfSetUpHost(directory) {
             throw ConfigurationError(
-                "\(directory) has lost member/pki: mount its disk. If the disk is lost, run `martletctl invite --replace "
-                    + "\(name)` at another member and its command here, or without one `martletctl restore`")
+                "\(directory) has lost member/pki: mount its disk. If the disk is lost, run `martletctl invite "
+                    + "--replace \(name)` at another member and its command here, or without one `martletctl restore`")
         }
         throw ConfigurationError(
             "an https client URL (\(url)) needs --cert-file and --key-file, or --auto-tls, or --cluster-init for a new "
-                + "cluster. If this is a member of a cluster with join tokens, \(directory) has lost member/pki: mount its "
-                + "disk. If the disk is lost, start with an empty directory, --join and the token that `martletctl member "
-                + "replace \(name)` prints at another member, or restore a backup")
+                + "cluster. If this is a member of a cluster with join tokens, \(directory) has lost member/pki: mount "
+                + "its disk. If the disk is lost, start with an empty directory, --join and the token that `martletctl "
+                + "member replace \(name)` prints at another member, or restore a backup")
     }
 
     private func refuseConflicts(with cause: String) throws(ConfigurationError) {

@@ -52,8 +52,8 @@ final class ConsistencyCheck: Sendable {
         let verdict =
             suspect.isProven
             ? "\(subject) differs from the others': it refuses its clients until it has repaired itself or is replaced"
-            : "\(subject) differs from another's and no majority tells which is right: all that differ refuse their clients "
-                + "until the wrong ones are replaced"
+            : "\(subject) differs from another's and no majority tells which is right: all that differ refuse their "
+                + "clients until the wrong ones are replaced"
 
         let remedy: String = remedies.text(rebuilding: stateMachine.published.withLock { $0.table[id] })
         logger.critical(

@@ -107,9 +107,9 @@ final class CopyCheck: Sendable {
     private func report(contestedBy others: [MemberID]) {
         logger.critical(
             """
-            the store that this member has received differs from other members', and a copy cannot tell which is right: \
-            this member refuses its clients. Compare the members' keys. Then stop all members with wrong ones, move \
-            their store files away, and start them again
+            the store that this member has received differs from other members', and a copy cannot tell which is \
+            right: this member refuses its clients. Compare the members' keys. Then stop all members with wrong ones, \
+            move their store files away, and start them again
             """,
             metadata: ["differs-from": "\(others.map(\.description).joined(separator: ","))", "store": "\(storeFile)"])
     }

@@ -219,7 +219,10 @@ final class StartSteps {
             logger.error("the other members know of entries that this one lacks", metadata: ["reason": "\(reason)"])
         case .join(let cluster, recovers: true):
             logger.error(
-                "the data directory is empty, but the cluster knows this member from before: check that its disk is mounted",
+                """
+                the data directory is empty, but the cluster knows this member from before: check \
+                that its disk is mounted
+                """,
                 metadata: ["cluster-id": "\(cluster.clusterID.hex())", "member-id": "\(cluster.memberID)"])
         case .beginAnew:
             logger.warning(

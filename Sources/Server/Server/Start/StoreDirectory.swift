@@ -105,7 +105,8 @@ struct StoreDirectory {
 
         let mode = String(fileStatus.st_mode & 0o7777, radix: 8)
         return [
-            "the data directory \(directory) has mode \(mode): other users may read or change the data; 700 is recommended"
+            "the data directory \(directory) has mode \(mode): other users may read or change the "
+                + "data; 700 is recommended"
         ]
     }
 

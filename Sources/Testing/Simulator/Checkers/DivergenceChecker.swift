@@ -22,7 +22,8 @@ package enum DivergenceChecker {
             for b in views[(position + 1)...] where a.revision == b.revision && a.hash != b.hash {
                 throw Violation(
                     "divergence",
-                    "members \(a.member.rawValue) and \(b.member.rawValue) both serve revision \(a.revision), and differ"
+                    "members \(a.member.rawValue) and \(b.member.rawValue) both serve revision "
+                        + "\(a.revision), and differ"
                 )
             }
         }

@@ -14,11 +14,13 @@ package struct Matrix {
     package var markdown: String {
         var text = "# Conformance report\n\n"
         text +=
-            "`make conformance` writes this page. Each row is a behaviour of the etcd v3 API. The brackets name the source.\n\n"
+            "`make conformance` writes this page. Each row is a behaviour of the etcd v3 API. The "
+            + "brackets name the source.\n\n"
         text += "- **pass**: the server behaves as documented. **FAIL**: it does not.\n"
         text += "- **deviates**: it does not, for a reason that is listed below.\n"
         text +=
-            "- **skip**: the case could not run there. **-**: the server's version of the API does not have the behaviour.\n\n"
+            "- **skip**: the case could not run there. **-**: the server's version of the API does "
+            + "not have the behaviour.\n\n"
         text += summaryTable + deviations + failures + cases
         return text
     }

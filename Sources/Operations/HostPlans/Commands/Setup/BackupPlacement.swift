@@ -70,7 +70,8 @@ extension HostGoal {
 
         let command = "martletctl setup \(flags.joined(separator: " "))"
         return [
-            "The other hosts need this too. Unless they have it, run on \(others.joined(separator: " and ")): \(command)"
+            "The other hosts need this too. Unless they have it, run on "
+                + "\(others.joined(separator: " and ")): \(command)"
         ]
     }
 }
