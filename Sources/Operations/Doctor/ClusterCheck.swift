@@ -196,7 +196,7 @@ package struct ClusterCheck {
             }
 
             guard let cluster = report else { continue }
-            if cluster.responding > best?.cluster.responding ?? 0 {
+            if cluster.responding > (best?.cluster.responding ?? 0) {
                 best = FetchedReport(cluster: cluster, client: client, isFromConsole: true)
             }
             if cluster.responding > cluster.members.count / 2 { break }

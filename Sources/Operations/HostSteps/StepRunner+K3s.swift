@@ -84,7 +84,7 @@ extension StepRunner {
         let stored = try await StoreConnector.withClient {
             try await $0.entry("/registry/configmaps/kube-system/" + name)
         }
-        if stored?.modRevision ?? 0 <= before {
+        if (stored?.modRevision ?? 0) <= before {
             throw CommandError.failure("a write of k3s does not arrive in this store. " + Self.otherDatastore)
         }
     }

@@ -64,7 +64,7 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
     var json = false
 
     func validate() throws {
-        guard conns > 0, clients > 0, loops > 0, total ?? 1 > 0 else {
+        guard conns > 0, clients > 0, loops > 0, (total ?? 1) > 0 else {
             throw ValidationError("--conns, --clients, --loops and --total must be positive")
         }
         guard rate >= 0 else { throw ValidationError("--rate must not be negative") }

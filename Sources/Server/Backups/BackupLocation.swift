@@ -213,7 +213,7 @@ struct BackupDirectory: BackupLocation {
                         + "[Service] with `systemctl edit martlet`, and restart the member")
             }
 
-            let isFull = cause?.isNoSpace == true || (try? files.freeBytes(path)) ?? .max < Self.roomBytesMin
+            let isFull = cause?.isNoSpace == true || ((try? files.freeBytes(path)) ?? .max) < Self.roomBytesMin
             guard isFull else { throw error }
             throw LocationFull(description: "\(error)")
         }

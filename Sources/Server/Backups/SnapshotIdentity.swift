@@ -15,7 +15,7 @@ package struct SnapshotIdentity: Sendable {
 
     package var history: UInt64 { ChainID.history(clusterID: header.clusterID, bootstrap: bootstrap ?? 0) }
     /// False if `history` is only the cluster's ID, which every cluster with the same flags has.
-    package var isBootstrapped: Bool { bootstrap ?? 0 != 0 }
+    package var isBootstrapped: Bool { (bootstrap ?? 0) != 0 }
 
     /// Reads and checks a whole snapshot, because the bootstrap ID is at its end.
     final class Scan {

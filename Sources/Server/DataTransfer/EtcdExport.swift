@@ -62,7 +62,7 @@ package enum EtcdExport {
 
         let continuesStore =
             log.lastIndex >= store.appliedIndex
-            && log.term(at: store.appliedIndex) ?? store.appliedTerm == store.appliedTerm
+            && (log.term(at: store.appliedIndex) ?? store.appliedTerm) == store.appliedTerm
             && store.meta(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian) == log.metadata.clusterID
         try log.close()
         guard continuesStore else {

@@ -26,7 +26,7 @@ extension StoreFile {
         do {
             let header: SnapshotHeader = try makeWriter().header
             let log: WALExamination = try WriteAheadLog.examine(in: directory, files, after: header.appliedIndex)
-            guard log.lastIndex >= header.appliedIndex, log.term ?? header.appliedTerm == header.appliedTerm else {
+            guard log.lastIndex >= header.appliedIndex, (log.term ?? header.appliedTerm) == header.appliedTerm else {
                 return "\(directory) does not continue it"
             }
             if log.entries.allSatisfy(\.payload.isEmpty) { return nil }

@@ -20,7 +20,7 @@ package struct StoredMembers {
         options.isReadOnly = true
         options.defersPageCheck = true
         guard (try? directory.content()) != .etcd, let (store, log) = try? directory.placesToRead(),
-            (try? directory.files.size(store)) ?? 0 > 0,
+            ((try? directory.files.size(store)) ?? 0) > 0,
             let backend = try? LMDBBackend.open(path: store, options: options),
             let reader = try? backend.makeReader(), (try? reader.begin()) != nil
         else { return nil }

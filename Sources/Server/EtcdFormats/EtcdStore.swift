@@ -44,7 +44,7 @@ package struct EtcdStore {
         }
 
         let schema = try EtcdSchema(reader)
-        if let version = schema.storageVersion, !version.isEmpty, Self.minor(of: version) ?? .max > 7 {
+        if let version = schema.storageVersion, !version.isEmpty, (Self.minor(of: version) ?? .max) > 7 {
             throw EtcdFormatError("\(path) has the storage version \(version); Martlet reads 3.4 to 3.7")
         }
 

@@ -214,7 +214,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         }
 
         let inUseBytes = pages * pageBytes
-        let fileBytes = occupiedBytes ?? filePages * pageBytes
+        let fileBytes = occupiedBytes ?? (filePages * pageBytes)
         return BackendSizes(fileBytes: max(fileBytes, inUseBytes), inUseBytes: inUseBytes)
     }
 

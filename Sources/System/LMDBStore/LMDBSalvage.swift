@@ -149,7 +149,7 @@ package struct LMDBSalvage {
             let catalog = try readCatalog(image.tables["catalog"], pages)
             found = try complete(found, with: catalog.listed, through: catalog.wholeThrough, pages)
             let known = found.count { $0.value.place != nil || catalog.listed[$0.key] != nil }
-            unknownCount = max((table?.entries ?? known + 1) - known, found.count - known)
+            unknownCount = max((table?.entries ?? (known + 1)) - known, found.count - known)
         }
 
         records = found.values.sorted { $0.listed.revision < $1.listed.revision }

@@ -151,7 +151,7 @@ struct PageCheck {
     }
 
     private mutating func deferRegion(_ page: UInt64, below key: UnsafeRawBufferPointer, parent: Int) throws(Damage) {
-        guard let end = RevisionKey.read(key), end > regions.last?.end ?? Revision(main: 0) else {
+        guard let end = RevisionKey.read(key), end > (regions.last?.end ?? Revision(main: 0)) else {
             throw Damage(detail: "the keys of page \(parent / pageBytes) are out of order", offset: parent)
         }
         regions.append(Region(page: page, parent: parent, end: end))

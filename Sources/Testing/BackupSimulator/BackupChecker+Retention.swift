@@ -125,7 +125,8 @@ extension BackupChecker {
         }
 
         return files.filter { stored in
-            !stored.isBad && !pinned.contains(stored.name) && position(of: stored.name, in: cluster) ?? oldest < oldest
+            !stored.isBad && !pinned.contains(stored.name)
+                && (position(of: stored.name, in: cluster) ?? oldest) < oldest
         }.reduce(0) { $0 + $1.sizeBytes }
     }
 }

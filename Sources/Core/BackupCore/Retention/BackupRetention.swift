@@ -68,7 +68,7 @@ package struct BackupRetention {
         let preceding = precedingState(names)
 
         // A snapshot that could be read back only late may have successors by now, and then counts like any other.
-        let isOvertaken = preceding.contains { $0.kind == .snapshot && $0.end.index > newest?.end.index ?? .zero }
+        let isOvertaken = preceding.contains { $0.kind == .snapshot && $0.end.index > (newest?.end.index ?? .zero) }
         let newest = isOvertaken ? nil : newest
         let past = preceding.filter { $0 != newest }
 

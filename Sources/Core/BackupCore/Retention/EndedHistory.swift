@@ -47,7 +47,7 @@ package struct EndedHistory: Equatable, Sendable {
         let last = sound.filter { $0.kind == .snapshot }.max(by: BackupName.precedes)
         let newest = Set(BackupChain.newestState(among: sound).map(\.text))
         inherited.leftOut = inherited.files.filter {
-            $0 == last || $0.end.index > last?.end.index ?? .zero || newest.contains($0.text)
+            $0 == last || $0.end.index > (last?.end.index ?? .zero) || newest.contains($0.text)
         }
         return inherited
     }

@@ -13,7 +13,7 @@ struct FileLedger: Sendable {
         guard !file.isPart, file.sizeBytes != 0 else { return false }
         guard let entry = entries[file.name.text] else { return true }
         guard let expected = entry.sizeBytes else { return false }
-        return file.sizeBytes ?? expected >= expected
+        return (file.sizeBytes ?? expected) >= expected
     }
 
     mutating func note(_ receipt: BackupReceipt, _ member: BackupMember) {

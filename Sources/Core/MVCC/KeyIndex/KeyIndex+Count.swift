@@ -60,7 +60,7 @@ extension KeyIndex {
         if node.isLeaf { return countLeaf(node, from: from, to: to, at: point, &tally) }
 
         let first = from.map { node.childIndex($0) } ?? 0
-        let last = to.map { node.childIndex($0) } ?? node.count - 1
+        let last = to.map { node.childIndex($0) } ?? (node.count - 1)
         if first > last { return }
 
         for index in first...last {

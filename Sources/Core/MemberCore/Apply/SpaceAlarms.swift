@@ -89,7 +89,7 @@ struct SpaceAlarms {
             exceededSince = nil
         }
 
-        let isSettled = numbers.isSwept && exceededSince.map { now - $0 >= Self.followerPatience } ?? true
+        let isSettled = numbers.isSwept && (exceededSince.map { now - $0 >= Self.followerPatience } ?? true)
         let ignoresHistory = view.isFollower && !isSettled
         return ignoresHistory ? numbers.liveBytes - numbers.historyBytes : numbers.liveBytes
     }

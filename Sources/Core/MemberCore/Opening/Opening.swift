@@ -95,7 +95,7 @@ final class Opening {
 
     /// Returns whether the log has the store's last entry, or begins after it.
     func reachesStore(_ file: WriteAheadLog) -> Bool {
-        file.lastIndex >= applied.index && file.term(at: applied.index) ?? applied.term == applied.term
+        file.lastIndex >= applied.index && (file.term(at: applied.index) ?? applied.term) == applied.term
     }
 
     /// Returns the open log. If the store is an installed image whose last entry is not in the log, the log first

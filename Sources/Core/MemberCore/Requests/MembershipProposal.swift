@@ -165,7 +165,7 @@ extension MembershipChecks.Situation {
 
     /// True if a connected voter has acknowledged nothing in this term. A new leader does not know yet who recovers.
     fileprivate var hasUnheardVoter: Bool {
-        table.voters.contains { connected.contains($0) && match[$0] ?? .zero == .zero }
+        table.voters.contains { connected.contains($0) && (match[$0] ?? .zero) == .zero }
     }
 }
 

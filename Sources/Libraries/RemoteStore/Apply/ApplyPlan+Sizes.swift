@@ -16,7 +16,7 @@ extension ApplyPlan {
 
     /// One line for each object that is too large to be written.
     func oversizedObjects() async throws -> [String] {
-        let writes = try steps.filter { $0.value?.count ?? 0 > Self.smallRequestBytes / 2 }.map { step in
+        let writes = try steps.filter { ($0.value?.count ?? 0) > Self.smallRequestBytes / 2 }.map { step in
             (step: step, bytes: try Self.request(for: [step]).serializedData().count)
         }
 

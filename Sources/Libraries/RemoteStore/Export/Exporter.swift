@@ -15,7 +15,7 @@ package struct Exporter {
     private var failures: [ObjectStoreError] = []
 
     package init(to path: String, root: String, options: ExportOptions) throws(ObjectStoreError) {
-        guard options.resourceVersion ?? 1 > 0 else { throw .invalid("the revision must be at least 1") }
+        guard (options.resourceVersion ?? 1) > 0 else { throw .invalid("the revision must be at least 1") }
         guard options.namespace != "" else { throw .invalid("the namespace is empty") }
 
         self.root = root

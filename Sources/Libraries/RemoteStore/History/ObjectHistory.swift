@@ -103,7 +103,7 @@ public struct ObjectHistory: Sendable {
     /// - Throws: `expired` or `tooLargeResourceVersion` if the history does not cover the revision.
     public func version(at revision: ResourceVersion) throws(ObjectStoreError) -> ObjectVersion? {
         guard let range = known.first(where: { $0.contains(revision.rawValue) }) else {
-            let isFuture = revision.rawValue > known.last?.upperBound ?? 0
+            let isFuture = revision.rawValue > (known.last?.upperBound ?? 0)
             let ranges = known.map { "\($0.lowerBound) to \($0.upperBound)" }.joined(separator: ", ")
             throw ObjectStoreError(
                 isFuture ? .tooLargeResourceVersion : .expired,

@@ -77,7 +77,7 @@ package enum GoText {
     /// Returns the message of Go's `strconv.ParseInt` or `ParseUint` for a text that is not a 64-bit number.
     package static func numberError(_ text: String, radix: Int, isSigned: Bool = true) -> String {
         let digits = isSigned && (text.hasPrefix("-") || text.hasPrefix("+")) ? text.dropFirst() : text[...]
-        let isNumber = !digits.isEmpty && digits.allSatisfy { $0.isASCII && $0.hexDigitValue ?? radix < radix }
+        let isNumber = !digits.isEmpty && digits.allSatisfy { $0.isASCII && ($0.hexDigitValue ?? radix) < radix }
         return "strconv.Parse\(isSigned ? "Int" : "Uint"): parsing \(quoted(text)): "
             + (isNumber ? "value out of range" : "invalid syntax")
     }

@@ -66,7 +66,7 @@ struct DeletionGrouping {
             ?? candidates.first { belongs(index, to: groups[$0]) }
         if found == nil { groups.append(Group(began: ending.start, latest: ending.start)) }
 
-        let groupIndex = found ?? groups.count - 1
+        let groupIndex = found ?? (groups.count - 1)
         groups[groupIndex].roots.append(index)
         groups[groupIndex].latest = ending.start
         if let end = ending.finished, end.revision > ending.start.revision { groups[groupIndex].lateEnds.append(end) }

@@ -50,7 +50,7 @@ struct ObjectLifetime {
     var start: Moment { began ?? Moment(revision: .max) }
 
     /// True if a revision lies between the beginning of the deletion and its end.
-    func isEnding(at revision: Int64) -> Bool { start.revision <= revision && revision <= finished?.revision ?? .max }
+    func isEnding(at revision: Int64) -> Bool { start.revision <= revision && revision <= (finished?.revision ?? .max) }
 
     /// Updates the facts from the object's newest version.
     mutating func update(_ object: StoredObject, at location: ObjectLocation) {

@@ -189,7 +189,7 @@ struct DeletionSearch {
     }
 
     private mutating func noteEnding(of id: LifetimeID, at revision: Int64, seconds: Int?) {
-        guard var lifetime = lifetimes[id], revision <= lifetime.began ?? .max else { return }
+        guard var lifetime = lifetimes[id], revision <= (lifetime.began ?? .max) else { return }
         lifetime.beganSeconds = seconds ?? (revision == lifetime.began ? lifetime.beganSeconds : nil)
         lifetime.began = revision
         lifetimes[id] = lifetime

@@ -41,7 +41,7 @@ struct CompareOptions: ParsableArguments {
     var json = false
 
     func validate() throws {
-        guard rounds ?? 1 > 0, scale > 0, scale <= 1 else {
+        guard (rounds ?? 1) > 0, scale > 0, scale <= 1 else {
             throw ValidationError("--rounds must be positive, --scale above 0 and at most 1")
         }
     }

@@ -37,7 +37,7 @@ struct CompareReport: Sendable {
     mutating func add(_ value: Double, _ metric: CompareMetric, workload: String, isMartlet: Bool) {
         let index = rows.firstIndex { $0.workload == workload && $0.metric == metric }
         if index == nil { rows.append(Row(workload: workload, metric: metric)) }
-        let row = index ?? rows.count - 1
+        let row = index ?? (rows.count - 1)
         if isMartlet { rows[row].martlet.append(value) } else { rows[row].etcd.append(value) }
     }
 

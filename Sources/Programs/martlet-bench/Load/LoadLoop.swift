@@ -122,7 +122,7 @@ final class LoadLoop {
     }
 
     private var isOver: Bool {
-        remaining <= 0 || Interruption.isRaised || end.map { NIODeadline.now() >= $0 } ?? false
+        remaining <= 0 || Interruption.isRaised || (end.map { NIODeadline.now() >= $0 } ?? false)
     }
 
     /// Starts calls in all idle slots, as the source and the rate allow.

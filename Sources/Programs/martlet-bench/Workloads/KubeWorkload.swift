@@ -166,7 +166,7 @@ struct KubeWorkload: Sendable {
                     }
                     return checker.isEnded ? .max : checker.deliveredRevision
                 }
-                if delivered ?? .max < last { behind.append(index) }
+                if (delivered ?? .max) < last { behind.append(index) }
             }
             pending = behind
             try? await Task.sleep(for: .milliseconds(100))

@@ -62,7 +62,7 @@ struct ExportCommand: AsyncParsableCommand {
     private func exportOptions() throws(CommandError) -> ExportOptions {
         guard !directory.isEmpty else { throw .badArguments("name a new or empty directory") }
         guard namespace == nil || !allNamespaces else { throw .badArguments("-n and -A exclude each other") }
-        guard rev ?? 1 > 0 else { throw .badArguments("--rev must be at least 1") }
+        guard (rev ?? 1) > 0 else { throw .badArguments("--rev must be at least 1") }
         guard origin.from == nil || rev != nil else { throw .badArguments("--from needs --rev") }
         try origin.check()
 

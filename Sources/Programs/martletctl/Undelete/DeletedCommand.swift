@@ -103,7 +103,7 @@ struct DeletedCommand: AsyncParsableCommand {
 
     /// Tells the user if the source reaches further back than the list.
     private static func tellOfEarlier(in source: UndeleteSource, than start: Int?) {
-        guard let start, source.times?.oldest ?? start < start else { return }
+        guard let start, (source.times?.oldest ?? start) < start else { return }
         Output.error("These are the deletions since \(UTCTime.text(start)). --since goes further back.")
     }
 

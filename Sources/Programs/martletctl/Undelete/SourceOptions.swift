@@ -92,7 +92,7 @@ struct MomentOptions: ParsableArguments {
         guard toRevision == nil || toTime == nil else {
             throw .badArguments("--to-revision and --to-time are mutually exclusive")
         }
-        guard toRevision ?? 1 > 0 else { throw .badArguments("--to-revision must be positive") }
+        guard (toRevision ?? 1) > 0 else { throw .badArguments("--to-revision must be positive") }
         if let toTime { _ = try LocationOptions.time(toTime, flag: "--to-time") }
         try origin.check(needsTimes: toTime != nil)
     }

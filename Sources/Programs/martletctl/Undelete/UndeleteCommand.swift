@@ -74,7 +74,7 @@ struct UndeleteCommand: AsyncParsableCommand {
 
         // An unset variable in a script must not stand for the whole store.
         guard prefix != "", exact != "" else { throw .badArguments("the key or prefix is empty") }
-        guard deletion ?? 1 > 0 else { throw .badArguments("--deletion must be positive") }
+        guard (deletion ?? 1) > 0 else { throw .badArguments("--deletion must be positive") }
         let namesMoment = moment.toRevision != nil || moment.toTime != nil
         guard deletion == nil || !namesMoment else {
             throw .badArguments("--deletion implies the point in time: leave out --to-revision and --to-time")

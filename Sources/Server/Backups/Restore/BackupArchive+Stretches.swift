@@ -40,7 +40,7 @@ extension BackupArchive {
         for chain in predecessors(of: newest).reversed() {
             for span in chain.spans.reversed() {
                 var count = 1
-                var end = (span.snapshots.lastIndex { $0.end.revision <= revision ?? .max } ?? 0) + 1
+                var end = (span.snapshots.lastIndex { $0.end.revision <= (revision ?? .max) } ?? 0) + 1
                 while end > 0 {
                     let last = span.snapshots.dropFirst(end).first?.end.index ?? span.end.index
                     end = max(0, end - count)
@@ -65,7 +65,7 @@ extension BackupArchive {
             // The incremental files have the times, so the history inside a snapshot is used only where no incremental
             // file has it.
             let start = isOldest ? replay.store.readableRevisions.lowerBound : revision
-            guard start <= limit ?? .max else { return nil }
+            guard start <= (limit ?? .max) else { return nil }
             try replay.store.forEachRecord(prefixes: prefixes, in: start...min(revision, limit ?? .max), body)
 
             try advance(replay, in: stretch.chain, to: limit.map { .revision($0) } ?? .newest, through: stretch.last) {

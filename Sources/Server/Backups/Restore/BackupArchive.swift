@@ -125,7 +125,7 @@ package final class BackupArchive {
         for warning in try choice.warnings(ancestors: []) { warn(.choice, warning) }
         let earlier = choice.history.chains.filter { $0.title != chain.title && $0.end.index <= chain.end.index }
         let ends =
-            (earlier.flatMap(\.spans) + chain.spans.filter { $0.start.index < choice.snapshots.last?.first ?? .zero })
+            (earlier.flatMap(\.spans) + chain.spans.filter { $0.start.index < (choice.snapshots.last?.first ?? .zero) })
         throw BackupTarget.gap(problem, last: ends.map(\.end).max(by: BackupMoment.precedes))
     }
 

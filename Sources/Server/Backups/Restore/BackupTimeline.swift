@@ -50,7 +50,7 @@ struct BackupTimeline {
 
         let recorded = dated.prefix { marks[$0].seconds <= seconds }.last
         throw Self.refusal(
-            from: marks[before ?? 0], to: marks[after ?? marks.count - 1], recorded: recorded.map { marks[$0] })
+            from: marks[before ?? 0], to: marks[after ?? (marks.count - 1)], recorded: recorded.map { marks[$0] })
     }
 
     /// The last entry that is certainly before the time, and whether the times after it are in order.

@@ -1,7 +1,7 @@
 /// The rules for one member and its host.
 extension Examination {
     mutating func checkDiskSpace(_ member: ObservedMember, _ disk: DiskReport) {
-        guard disk.isFull || disk.freeBytes ?? .max < Limits.freeBytes else { return }
+        guard disk.isFull || (disk.freeBytes ?? .max) < Limits.freeBytes else { return }
 
         let state = disk.isFull ? "is full" : "has only \(Wording.bytes(disk.freeBytes ?? 0)) free"
         var remedy = "Enlarge the disk or delete other files. This returns the store's free pages at once:"
@@ -57,7 +57,7 @@ extension Examination {
                 why: member.isStoreOnly
                     ? "Writes wait for this member only while a server is down."
                     : "Every write waits for the syncs of a majority.", remedy: remedy, command: command)
-        } else if disk.recentCommits >= DiskReport.operationsMin, disk.commitP99Seconds ?? 0 > Limits.commitSeconds {
+        } else if disk.recentCommits >= DiskReport.operationsMin, (disk.commitP99Seconds ?? 0) > Limits.commitSeconds {
             add(
                 isEtcd ? .warning : .note, .slowDisk, slow("commits", disk.commitP99Seconds, Limits.commitSeconds),
                 why: "Writes wait when the store falls too far behind the log.", remedy: remedy, command: command)
@@ -176,12 +176,12 @@ extension Examination {
 }
 
 extension MemberReport {
-    var runningSeconds: Double { uptimeSeconds ?? time - startTime }
+    var runningSeconds: Double { uptimeSeconds ?? (time - startTime) }
 }
 
 extension DiskReport {
     fileprivate var isSlow: Bool {
         busySeconds > Limits.stallSeconds
-            || (recentSyncs >= DiskReport.operationsMin && syncP99Seconds ?? 0 > Limits.syncSeconds)
+            || (recentSyncs >= DiskReport.operationsMin && (syncP99Seconds ?? 0) > Limits.syncSeconds)
     }
 }

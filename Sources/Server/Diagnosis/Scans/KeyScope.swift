@@ -31,7 +31,7 @@ package struct KeyScope: Sendable, Equatable {
             let middle = (low + high) / 2
             if spans[middle].start <= key { low = middle + 1 } else { high = middle }
         }
-        return low > spans.startIndex && spans[low - 1].end.map { key < $0 } ?? true
+        return low > spans.startIndex && (spans[low - 1].end.map { key < $0 } ?? true)
     }
 
     /// The keys of the scope that begin with `prefix`.

@@ -141,7 +141,7 @@ extension ServerConfiguration {
             ("--peer-cert-allowed-cn", !peerTLS.allowedCommonNames.isEmpty),
             ("--peer-cert-allowed-hostname", !peerTLS.allowedHostnames.isEmpty),
             ("--discovery-srv", !discovery.domain.isEmpty), ("--discovery-token", !discovery.token.isEmpty),
-            ("an --initial-cluster of several", (try? InitialCluster(parsing: initialCluster))?.names.count ?? 0 > 1),
+            ("an --initial-cluster of several", ((try? InitialCluster(parsing: initialCluster))?.names.count ?? 0) > 1),
         ]
 
         guard let flag = conflicts.first(where: \.1)?.0 else { return }

@@ -79,7 +79,7 @@ package final class HealthCheckCounts: Sendable {
         checks.withLock { checks in
             let known = checks.firstIndex { $0.kind == kind && $0.name == name }
             if known == nil { checks.append(Check(kind: kind, name: name)) }
-            let index = known ?? checks.count - 1
+            let index = known ?? (checks.count - 1)
 
             checks[index].isGood = isGood
             if isGood { checks[index].succeeded += 1 } else { checks[index].failed += 1 }

@@ -115,7 +115,7 @@ final class RepairMonitor: Sendable {
             }
 
             // The alarm concerns the store from before the repair. It is cleared once the member serves.
-            if isRepaired, now < state.clearsUntil ?? .distantFuture { return (state.clearsUntil != nil, nil) }
+            if isRepaired, now < (state.clearsUntil ?? .distantFuture) { return (state.clearsUntil != nil, nil) }
 
             guard mayRepair, state.comparisons < Self.comparisonsMax, now >= state.nextComparison else {
                 return (false, nil)

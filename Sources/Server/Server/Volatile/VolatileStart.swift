@@ -70,7 +70,7 @@ enum VolatileStart {
         _ configuration: ServerConfiguration, to durable: DurableNeighbour, logger: Logger
     ) async {
         guard let socket = configuration.listenClientURLs.first?.description,
-            socket != durable.volatileSocket ?? VolatileUse.defaultSocket
+            socket != (durable.volatileSocket ?? VolatileUse.defaultSocket)
         else { return }
 
         do throws(RPCStatus) { try await durable.put(VolatileUse.socketKey, socket) } catch {

@@ -20,7 +20,7 @@ extension Simulation {
 
         let known = victims.map { $0.servedIndex ?? LogIndex(.max) }.max() ?? .zero
         let areVictimsKnown = voters.allSatisfy {
-            isSound($0) && $0.driver?.core.store.numbers().persistedIndex ?? .zero >= known
+            isSound($0) && ($0.driver?.core.store.numbers().persistedIndex ?? .zero) >= known
         }
         guard areVictimsKnown else { return }
 

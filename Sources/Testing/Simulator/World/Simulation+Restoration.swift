@@ -53,7 +53,7 @@ extension Simulation {
     /// committed other entries than the winner must stop, even if no quorum is left then.
     private func meet(_ restored: [Machine], _ intact: [Machine], after common: LogIndex) throws(Violation) {
         // The commit index on a member's disk may not cover its last entries.
-        let sides = [restored, intact].map { $0.filter { $0.driver?.core.replica.commit ?? .zero > common } }
+        let sides = [restored, intact].map { $0.filter { ($0.driver?.core.replica.commit ?? .zero) > common } }
         do {
             // Grow the winner's log beyond the log of any member that has not noticed the contradiction.
             _ = try write(count: 45)

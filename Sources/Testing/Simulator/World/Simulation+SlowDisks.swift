@@ -71,7 +71,7 @@ extension Simulation {
     private func expectWrite(sync: UInt64) throws(Violation) {
         var write: (id: UInt64, machine: Machine, term: Term)?
         try expect("progress", "slow disks complete no election and write", within: Self.limit(sync: sync)) {
-            if let leader = readyLeader, let term = leader.driver?.raft.term, term > write?.term ?? .zero {
+            if let leader = readyLeader, let term = leader.driver?.raft.term, term > (write?.term ?? .zero) {
                 write = (put(at: leader), leader, term)
             }
             return write.map { isApplied($0.id, at: $0.machine) } ?? false

@@ -190,7 +190,7 @@ enum WatchCases {
                 if !context.isAPIServer {
                     let isBare = response.events.isEmpty && !response.canceled && !response.created
                     try context.expect(isBare && response.compactRevision == 0, "progress has more than a revision")
-                    try context.expect(response.header.revision >= promises.last?.revision ?? 0, "progress went back")
+                    try context.expect(response.header.revision >= (promises.last?.revision ?? 0), "progress went back")
                 }
                 promises.append((response.header.revision, log.lastRevision))
             } else {

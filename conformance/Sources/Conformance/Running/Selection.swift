@@ -19,7 +19,7 @@ package struct Selection: Sendable {
         if chosen.isEmpty { throw SuiteError("no case matches this selection of --only and --case") }
         guard let level else { return chosen }
 
-        let applicable = chosen.filter { $0.level <= level && level <= $0.until ?? level }
+        let applicable = chosen.filter { $0.level <= level && level <= ($0.until ?? level) }
         if applicable.isEmpty { throw SuiteError("no selected case applies at API level \(level); see --level") }
         return applicable
     }
