@@ -70,7 +70,7 @@ struct AccessRuleTests {
     func clientName() {
         for (name, word) in [("apiserver", "apiserver"), ("a; reboot", "NAME"), ("--help", "NAME")] {
             let found = findings {
-                $0.report?.access.endingClients = [
+                $0.report?.access.expiringClients = [
                     ClientCertificateReport(name: name, address: "", endTime: 20 * 86_400)
                 ]
             }

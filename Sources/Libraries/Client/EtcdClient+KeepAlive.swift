@@ -47,7 +47,7 @@ extension EtcdClient {
         var request = Etcdserverpb_LeaseKeepAliveRequest()
         request.id = lease
         return try await unary(
-            .leaseKeepAlive, request, isRead: true, timeout: timeout,
-            leavesSilentMember: configuration.endpoints.count > 1)
+            .leaseKeepAlive, request, isRepeatable: true, timeout: timeout,
+            switchesEndpointOnTimeout: configuration.endpoints.count > 1)
     }
 }

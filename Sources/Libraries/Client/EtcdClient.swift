@@ -103,12 +103,14 @@ package final class EtcdClient: Sendable {
 
     // MARK: Calls
 
-    /// Makes a unary call. A call with `isRead` changes nothing and may be repeated at another endpoint.
+    /// Makes a unary call. A call with `isRepeatable` is safe to send twice, like a read or a lease renewal, so it may
+    /// be repeated at another endpoint.
     ///
-    /// - Parameter leavesSilentMember: after a timeout, the connection is closed and later calls try the next endpoint.
+    /// - Parameter switchesEndpointOnTimeout: after a timeout, the connection is closed and later calls try the next
+    ///   endpoint.
     func unary<Request: Message, Response: Message>(
-        _ method: MartletWire.RPCMethod, _ request: Request, isRead: Bool, timeout: TimeAmount? = nil,
-        leavesSilentMember: Bool = false, _: Response.Type = Response.self
+        _ method: MartletWire.RPCMethod, _ request: Request, isRepeatable: Bool, timeout: TimeAmount? = nil,
+        switchesEndpointOnTimeout: Bool = false, _: Response.Type = Response.self
     ) async throws(ClientError) -> Response {
         let deadline = NIODeadline.now() + (timeout ?? configuration.requestTimeout)
         let message = try Self.encode(request)
@@ -121,11 +123,12 @@ package final class EtcdClient: Sendable {
                     RPCPath(method), message, metadata: metadata, deadline: deadline)
                 return try Self.decode(reply)
             } catch {
-                let abandonsEndpoint = error.code == .unavailable || leavesSilentMember && error.isDeadlineExceeded
+                let abandonsEndpoint =
+                    error.code == .unavailable || switchesEndpointOnTimeout && error.isDeadlineExceeded
                 if abandonsEndpoint { await drop(index, connection) }
 
                 if forgetToken(ifRefusedBy: error.message) { continue }
-                guard isRead, error.code == .unavailable, NIODeadline.now() < deadline else { throw error }
+                guard isRepeatable, error.code == .unavailable, NIODeadline.now() < deadline else { throw error }
                 try await pause(until: deadline)
             }
         }

@@ -28,10 +28,10 @@ struct OwnCertificate {
     /// Removes this certificate from the members' reports if it expires soon. `check` reports it instead, and can name
     /// its directory.
     func left(outOf cluster: ClusterReport) -> ClusterReport {
-        guard report.endsSoon(now: Double(time(nil))) else { return cluster }
+        guard report.expiresSoon(now: Double(time(nil))) else { return cluster }
         var cluster = cluster
         for index in cluster.members.indices {
-            cluster.members[index].report?.access.endingClients.removeAll {
+            cluster.members[index].report?.access.expiringClients.removeAll {
                 $0.name == report.name && $0.endTime == report.endTime
             }
         }

@@ -37,7 +37,7 @@ package enum EtcdInspector {
                 [ownEndpoint], of: layout, { try await $0.memberList(isLinearizable: false) })
         {
             etcd.ownID = list.header.memberID
-            etcd.list(list.members.map(StoreFacts.Member.init))
+            etcd.setMembers(list.members.map(StoreFacts.Member.init))
         } else {
             do { host.k3s.cluster = try readFiles(layout, into: &etcd) } catch { etcd.problem = "\(error)" }
         }
@@ -84,16 +84,16 @@ package enum EtcdInspector {
     private static func readFiles(_ layout: HostLayout, into etcd: inout EtcdFacts) throws -> ClusterFacts? {
         guard let stopped = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("it does not respond") }
         etcd.ownID = stopped.ownID.rawValue
-        etcd.list(stopped.members.map(StoreFacts.Member.init))
+        etcd.setMembers(stopped.members.map(StoreFacts.Member.init))
 
         let scratch = parentDirectory(of: HostFiles.resolved(layout.etcd))
         guard let copy = try? stopped.copy(in: scratch) else { return nil }
-        etcd.list(copy.members.map(StoreFacts.Member.init))
+        etcd.setMembers(copy.members.map(StoreFacts.Member.init))
         return try? copy.snapshot.withStore(in: scratch) { try $0.cluster() }
     }
 
     private static func ask(_ client: EtcdClient, _ etcd: inout EtcdFacts) async throws -> ClusterFacts {
-        etcd.list(try await client.memberList().members.map(StoreFacts.Member.init))
+        etcd.setMembers(try await client.memberList().members.map(StoreFacts.Member.init))
         etcd.hasQuorum = true
 
         let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
@@ -116,7 +116,7 @@ package enum EtcdInspector {
 }
 
 extension EtcdFacts {
-    fileprivate mutating func list(_ members: [StoreFacts.Member]) {
+    fileprivate mutating func setMembers(_ members: [StoreFacts.Member]) {
         isRemoved = !members.contains { $0.id == ownID }
         ownAddress = members.first { $0.id == ownID }.flatMap { MemberURL.host(of: $0.peerURL) }
         others = members.filter { $0.id != ownID }

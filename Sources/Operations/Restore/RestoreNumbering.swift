@@ -51,13 +51,13 @@ struct RestoreNumbering {
     /// expects to lose nothing.
     func warning(ofNewestBackup backupRevision: Int64) -> String? {
         guard let revision = old.revision, revision > backupRevision, !old.isUnused else { return nil }
-        return "the newest backup, of revision \(backupRevision), \(old.isRevisionBound ? "may be" : "is") behind "
+        return "the newest backup, of revision \(backupRevision), \(old.isRevisionUpperBound ? "may be" : "is") behind "
             + "the replaced data, which had \(replaced). If you expected more, check that the location is mounted "
             + "and is the right one, and restore again. The replaced data is kept"
     }
 
     private var replaced: String {
-        old.revision.map { (old.isRevisionBound ? "at most " : "") + "revision \($0)" } ?? "an unknown revision"
+        old.revision.map { (old.isRevisionUpperBound ? "at most " : "") + "revision \($0)" } ?? "an unknown revision"
     }
 
     /// Warns that revisions or the cluster ID may still be reused; nil if they are not.

@@ -35,7 +35,7 @@ struct Martletctl: AsyncParsableCommand {
         var advice = ""
         let line = RawText.commandLine()
         // `diff` reserves the exit code 1 for a difference, so its failures exit with 2.
-        if DiffCommand.isMeant(by: line) { Output.failureCode = 2 }
+        if DiffCommand.isRequested(by: line) { Output.failureCode = 2 }
 
         do {
             let form = try ArgumentForm(line, host: OwnHost(), environment: Environment.value)

@@ -36,7 +36,7 @@ package final class HeldImage {
 
     /// Closes the image if it has been open for too long, or if the store's file has grown too much meanwhile. Call
     /// this even while a request is under way.
-    package func checkLimits() {
+    package func closeIfOverLimit() {
         guard stream?.isFinished == false else { return }
         let hasGrown = store.backendSizes.fileBytes > fileBytesMax
         guard hasGrown || SystemClock().now() >= deadlineNanoseconds else { return }
@@ -49,7 +49,7 @@ package final class HeldImage {
     }
 
     package func nextChunk() throws -> Bytes? {
-        checkLimits()
+        closeIfOverLimit()
         if let failure { throw failure }
         if let head = head.take() { return head }
         return try stream?.nextChunk()

@@ -52,7 +52,7 @@ package struct SnapshotIdentity: Sendable {
 
     /// Returns `name` with the history ID and the end that the snapshot's content shows. A snapshot without a bootstrap
     /// ID does not identify its history, so its name is returned unchanged.
-    package func proving(_ name: BackupName) -> BackupName {
+    package func completedName(_ name: BackupName) -> BackupName {
         guard isBootstrapped else { return name }
         var name = name
         name.history = history

@@ -23,7 +23,7 @@ package struct ReplacedData {
     /// True for a store of Martlet without its log.
     package var lacksLog = false
     /// True if the log has entries that the store lacks, so that `revision` may be too high.
-    package var isRevisionBound = false
+    package var isRevisionUpperBound = false
     /// The store's history and those from which it was restored; nil if the store is unreadable, or is etcd's.
     package var lineage: BackupLineage?
     /// The last entry in the log or the store.
@@ -67,7 +67,7 @@ package struct ReplacedData {
         revision = min(store.summary.currentRevision, .max - later) + later
 
         isUnused = log != nil && last == Bootstrap.position.index
-        isRevisionBound = later > 0
+        isRevisionUpperBound = later > 0
         lastIndex = last
         lineage = BackupLineage(at: EntryID(term: store.summary.appliedTerm, index: applied)) { store.meta[$0] }
 

@@ -75,12 +75,17 @@ package final class MemoryBackend: Backend {
         /// The size of the simulated disk.
         var capacityBytes = Int.max
 
-        var usedBytes: Int { image.records.reduce(0) { $0 + $1.bytes.count + 32 } }
+        var usedBytes: Int { image.records.reduce(0) { $0 + $1.bytes.count + MemoryBackend.recordOverheadBytes } }
 
         func hasRoom(for batch: PersistBatch) -> Bool {
             capacityBytes == .max || batch.recordBytes == 0 || batch.recordBytes <= capacityBytes - usedBytes
         }
     }
+
+    /// The simulated space that a record needs in addition to its bytes.
+    private static let recordOverheadBytes = 32
+    /// The value of `EIO`.
+    private static let ioErrorCode: Int32 = 5
 
     private let state = Mutex(State())
     package let catalog = Catalog()
@@ -181,10 +186,10 @@ package final class MemoryBackend: Backend {
             switch state.failures.removeValue(forKey: state.commits) {
             case .lost?:
                 state.isPoisoned = true
-                return .system(code: 5, operation: "commit")
+                return .system(code: Self.ioErrorCode, operation: "commit")
             case .stored?:
                 state.isPoisoned = true
-                return store(batch, in: &state.image) ?? .system(code: 5, operation: "commit")
+                return store(batch, in: &state.image) ?? .system(code: Self.ioErrorCode, operation: "commit")
             case nil:
                 return store(batch, in: &state.image)
             }

@@ -14,7 +14,7 @@ import Testing
     private let fixture: TurnFixture
     private var turn: ApplyTurn
     private var actions = ApplyActions()
-    private var view = ApplyView()
+    private var view = ApplyInputs()
 
     init() throws {
         fixture = try TurnFixture()

@@ -97,7 +97,9 @@ package struct BackupChain: Sendable {
                 span.incrementalFileCount += 1
             }
 
-            if !standsAlone(snapshot) { span.gap = rest.first.map { Self.missing(after: span.end, before: $0) } }
+            if !lacksFollowingFiles(snapshot) {
+                span.gap = rest.first.map { Self.missing(after: span.end, before: $0) }
+            }
             spans.append(span)
         }
 
@@ -106,7 +108,7 @@ package struct BackupChain: Sendable {
 
     /// True if no incremental files are kept up to the next snapshot, as after one that retention keeps for its day or
     /// week.
-    package func standsAlone(_ snapshot: BackupName) -> Bool {
+    package func lacksFollowingFiles(_ snapshot: BackupName) -> Bool {
         guard let next = snapshots.first(where: { $0.end.index > snapshot.end.index }) else { return false }
         guard let oldest = incrementalFiles.first else { return true }
         return oldest.first > snapshot.end.index.advanced(by: 1) && oldest.end.index > next.end.index

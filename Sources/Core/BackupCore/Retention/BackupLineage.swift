@@ -66,11 +66,11 @@ package struct HistoryEnding: Sendable {
         let endsImageHistory = endsRestored || list.contains { $0.history == image.history }
         if endsImageHistory { add(image.ended) }
 
-        return list.prefix(EndedHistory.countMax).map { Self.noting(image, in: $0) }
+        return list.prefix(EndedHistory.countMax).map { Self.recordingCoverage(of: image, in: $0) }
     }
 
     /// Records in `taken` how much of an ended history the image contains.
-    private static func noting(_ image: BackupLineage, in ended: EndedHistory) -> EndedHistory {
+    private static func recordingCoverage(of image: BackupLineage, in ended: EndedHistory) -> EndedHistory {
         var ended = ended
         guard ended.history == image.history else {
             let known = image.ended.first { $0.history == ended.history && $0.branch == ended.branch }

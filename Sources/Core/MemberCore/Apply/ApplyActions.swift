@@ -5,7 +5,7 @@ package import MartletStateMachine
 import Synchronization
 
 /// State of other threads that `ApplyTurn` needs, read once per turn.
-package struct ApplyView: Sendable {
+package struct ApplyInputs: Sendable {
     /// True if the replica must hear of each applied entry at once; see `RaftView.awaitsApplied`.
     package var isAwaited = false
     /// This member does not lead. It may be far behind the others without knowing it.

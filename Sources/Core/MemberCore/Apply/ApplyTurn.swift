@@ -58,7 +58,7 @@ package struct ApplyTurn {
     /// - Parameter now: monotonic nanoseconds.
     /// - Throws: when the store can no longer be trusted; the process must stop.
     package mutating func step(
-        _ items: [ApplyItem], now: UInt64, view: ApplyView, into actions: inout ApplyActions
+        _ items: [ApplyItem], now: UInt64, view: ApplyInputs, into actions: inout ApplyActions
     ) throws(StoreError) {
         actions.removeAll()
 
@@ -95,7 +95,7 @@ package struct ApplyTurn {
 
     /// Publishes the new state and reports the applied index to the replica. The replica needs the index only to free
     /// memory and to take up a leader's work, so it is not woken for every batch.
-    private mutating func report(_ view: ApplyView, into actions: inout ApplyActions) {
+    private mutating func report(_ view: ApplyInputs, into actions: inout ApplyActions) {
         published = AppliedView(stateMachine)
         actions.published = published
 
@@ -124,7 +124,7 @@ package struct ApplyTurn {
 
     /// Raises or clears the space alarms, and does one step of removing compacted history. Called after the actions of
     /// `step` are executed, because no client waits for it.
-    package mutating func maintainStore(now: UInt64, view: ApplyView) -> ApplyUpkeep {
+    package mutating func maintainStore(now: UInt64, view: ApplyInputs) -> ApplyUpkeep {
         let numbers = store.numbers()
         var upkeep = ApplyUpkeep()
         upkeep.liveBytes = numbers.liveBytes

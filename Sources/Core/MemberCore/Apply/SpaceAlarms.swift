@@ -52,7 +52,8 @@ struct SpaceAlarms {
 
     /// Checks the quota and the disk, and adds the alarms to raise or to clear to `upkeep`.
     mutating func watch(
-        _ numbers: StoreNumbers, _ applied: AppliedView, _ view: ApplyView, now: UInt64, into upkeep: inout ApplyUpkeep
+        _ numbers: StoreNumbers, _ applied: AppliedView, _ view: ApplyInputs, now: UInt64,
+        into upkeep: inout ApplyUpkeep
     ) {
         let countedBytes = countedBytes(numbers, view, now: now)
         upkeep.countedBytes = countedBytes
@@ -81,7 +82,7 @@ struct SpaceAlarms {
 
     /// Returns the size that is compared with the quota. That is `liveBytes`, which includes the history of keys,
     /// except on a follower that may still be catching up.
-    private mutating func countedBytes(_ numbers: StoreNumbers, _ view: ApplyView, now: UInt64) -> Int {
+    private mutating func countedBytes(_ numbers: StoreNumbers, _ view: ApplyInputs, now: UInt64) -> Int {
         let isExceeded = quota.isExceeded(liveBytes: numbers.liveBytes, growth: 0)
         if isExceeded, numbers.isSwept {
             exceededSince = exceededSince ?? now

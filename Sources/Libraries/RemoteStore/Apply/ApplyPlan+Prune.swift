@@ -143,7 +143,7 @@ extension ApplyPlan {
         for step in steps where step.value != nil { occupancy.add(step.change.key, root: store.root) }
 
         for step in containers {
-            if occupancy.spares(step) { warnings.append(Self.sparing(step)) } else { addGuarded(step) }
+            if occupancy.spares(step) { warnings.append(Self.notPrunedWarning(for: step)) } else { addGuarded(step) }
         }
     }
 
@@ -155,7 +155,9 @@ extension ApplyPlan {
         return occupancy
     }
 
-    static func sparing(_ step: Step) -> String { "\(step.change.title) is not pruned, because it still has objects" }
+    static func notPrunedWarning(for step: Step) -> String {
+        "\(step.change.title) is not pruned, because it still has objects"
+    }
 
     /// The reason why `DeletionGuard` forbids the deletion; nil if it allows it.
     func objection(to step: Step) -> String? {

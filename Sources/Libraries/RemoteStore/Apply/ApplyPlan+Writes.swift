@@ -17,7 +17,7 @@ extension ApplyPlan {
                 // pruning.
                 if occupancy == nil { occupancy = try await self.occupancy() }
                 if occupancy?.spares(step) == true {
-                    report(.warning(Self.sparing(step)))
+                    report(.warning(Self.notPrunedWarning(for: step)))
                     continue
                 }
             }

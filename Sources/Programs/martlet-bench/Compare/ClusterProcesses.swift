@@ -21,7 +21,7 @@ extension ServerProcess {
     }
 
     /// Starts the process and returns the time until the server responds to a linearizable read.
-    func timeToStart() async throws(CommandError) -> Duration {
+    func startAndMeasure() async throws(CommandError) -> Duration {
         let begin = ContinuousClock.now
         do throws(ProcessFailure) { try await start() } catch { throw .failure(error.description) }
         return ContinuousClock.now - begin

@@ -42,7 +42,7 @@ enum ClusterWorkloads {
     private static let joinRows = 1_000_000
     private static let joinWritesPerSecond = 500.0
 
-    static let all = others + LongOperation.allCases.map(workload)
+    static let all = others + BulkKeyOperation.allCases.map(workload)
 
     private static let others: [CompareWorkload<ClusterContext>] = [
         CompareWorkload(
@@ -67,7 +67,7 @@ enum ClusterWorkloads {
         },
     ]
 
-    private static func workload(_ operation: LongOperation) -> CompareWorkload<ClusterContext> {
+    private static func workload(_ operation: BulkKeyOperation) -> CompareWorkload<ClusterContext> {
         CompareWorkload(name: "cluster-\(operation)", summary: operation.summary) { (context) throws(CommandError) in
             try await context.cluster.start()
             let leader = try await context.cluster.leader()
@@ -166,7 +166,7 @@ enum ClusterWorkloads {
             await cluster.members[leader].killHard()
             await probe.close()
             context.progress.begin("kill \(number + 1) of \(count)", total: nil, duration: nil)
-            _ = try await cluster.members[leader].timeToStart()
+            _ = try await cluster.members[leader].startAndMeasure()
         }
         context.progress.end()
 

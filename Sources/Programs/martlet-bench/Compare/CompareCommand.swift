@@ -28,7 +28,7 @@ struct CompareCommand: AsyncParsableCommand {
         let server = try ServerProcess(path: paths.path, directory: paths.directory)
 
         do throws(CommandError) {
-            _ = try await server.timeToStart()
+            _ = try await server.startAndMeasure()
             let figures = try await workload.run(
                 CompareContext(server: server, scale: options.scale, progress: options.progress, samples: samples))
             await server.discard()

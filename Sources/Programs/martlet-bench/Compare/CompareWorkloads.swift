@@ -57,7 +57,7 @@ enum CompareWorkloads {
     static let resident = CompareMetric(name: "RSS", unit: "MB", isBetterLower: true)
     static let anonymous = CompareMetric(name: "anonymous memory", unit: "MB", isBetterLower: true)
 
-    static let all = others + LongOperation.allCases.map(workload)
+    static let all = others + BulkKeyOperation.allCases.map(workload)
 
     private static let others: [CompareWorkload<CompareContext>] = [
         simple("put-10x100", "put, 10 connections x 100 in flight, 256 B") { (context) throws(CommandError) in
@@ -104,7 +104,7 @@ enum CompareWorkloads {
         },
     ]
 
-    private static func workload(_ operation: LongOperation) -> CompareWorkload<CompareContext> {
+    private static func workload(_ operation: BulkKeyOperation) -> CompareWorkload<CompareContext> {
         CompareWorkload(name: operation.rawValue, summary: operation.summary) { (context) throws(CommandError) in
             try await operation.measure(context.server, context.target(connections: 10), scale: context.scale)
         }
@@ -225,7 +225,7 @@ enum CompareWorkloads {
     private static func restart(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try await fill(context, keys: context.scaled(1_000_000), valueBytes: 100)
         await context.server.terminate()
-        return [(firstRead, try await context.server.timeToStart() / .seconds(1))]
+        return [(firstRead, try await context.server.startAndMeasure() / .seconds(1))]
     }
 
     private static func crash(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
@@ -234,11 +234,11 @@ enum CompareWorkloads {
         try await fill(context, keys: keys, valueBytes: 1024, prefix: Array("/registry/pods/default/workload-".utf8))
 
         await context.server.killHard()
-        let seconds = try await context.server.timeToStart() / .seconds(1)
+        let seconds = try await context.server.startAndMeasure() / .seconds(1)
 
         // After a second restart, the memory holds no values from the log.
         await context.server.terminate()
-        _ = try await context.server.timeToStart()
+        _ = try await context.server.startAndMeasure()
         let bytes = try context.server.usage().anonymousBytes - empty.anonymousBytes
         let memory = CompareMetric(name: "anonymous memory per key", unit: "B", isBetterLower: true)
         return [(firstRead, seconds), (memory, Double(bytes) / Double(keys))]

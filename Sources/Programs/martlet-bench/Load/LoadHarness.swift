@@ -75,7 +75,7 @@ final class LoadHarness: Sendable {
             return eventLoop.flatSubmit {
                 LoadLoop(
                     eventLoop: eventLoop, connections: connections, source: makeSource(index), plan: plan,
-                    onCall: { progress.advance($0) }
+                    onProgress: { progress.advance($0) }
                 ).start()
             }
         }

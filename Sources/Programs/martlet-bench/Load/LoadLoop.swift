@@ -86,22 +86,22 @@ final class LoadLoop {
     private var isFinished = false
     private var result: LoadResult
     private let promise: EventLoopPromise<LoadResult>
-    private let onCall: (Int) -> Void
-    /// The number of calls completed since `onCall` was last invoked.
+    private let onProgress: (Int) -> Void
+    /// The number of calls completed since `onProgress` was last invoked.
     private var unreported = 0
-    /// The time when `onCall` was last invoked.
+    /// The time when `onProgress` was last invoked.
     private var reported = NIODeadline.now()
 
-    /// `onCall` receives the number of calls completed since its last invocation. It runs when a call completes, if
+    /// `onProgress` receives the number of calls completed since its last invocation. It runs when a call completes, if
     /// 1,000 calls or 100 ms have passed.
     init(
         eventLoop: any EventLoop, connections: [LoadConnection], source: any LoadSource, plan: LoadPlan,
-        onCall: @escaping (Int) -> Void
+        onProgress: @escaping (Int) -> Void
     ) {
         self.eventLoop = eventLoop
         self.source = source
         self.plan = plan
-        self.onCall = onCall
+        self.onProgress = onProgress
         slots = (0..<plan.clientsPerConnection).flatMap { _ in connections }
         remaining = plan.total ?? .max
         interval = plan.rate > 0 ? .nanoseconds(Int64(1e9 / plan.rate)) : .zero
@@ -121,14 +121,14 @@ final class LoadLoop {
         return promise.futureResult
     }
 
-    private var isOver: Bool {
+    private var shouldStopSending: Bool {
         remaining <= 0 || Interruption.isRaised || (end.map { NIODeadline.now() >= $0 } ?? false)
     }
 
     /// Starts calls in all idle slots, as the source and the rate allow.
     private func fill() {
         while let slot = idle.last {
-            if isOver { break }
+            if shouldStopSending { break }
 
             var start = NIODeadline.now()
             if plan.rate > 0 {
@@ -168,7 +168,7 @@ final class LoadLoop {
         unreported += 1
         let isProgressDue = unreported >= 1000 || now - reported >= .milliseconds(100)
         if isProgressDue {
-            onCall(unreported)
+            onProgress(unreported)
             unreported = 0
             reported = now
         }
@@ -206,7 +206,7 @@ final class LoadLoop {
     }
 
     private func finishIfDone() {
-        if inFlight == 0, isOver, !isFinished {
+        if inFlight == 0, shouldStopSending, !isFinished {
             isFinished = true
             promise.succeed(result)
         }

@@ -35,7 +35,7 @@ struct BackupRemoveCommand: ParsableCommand {
             guard file.name.history == nil, !file.isPart,
                 let identity = try? SnapshotIdentity(of: file.text, at: location, identities: identities)
             else { return file }
-            return BackupFile(identity.proving(file.name), sizeBytes: file.sizeBytes)
+            return BackupFile(identity.completedName(file.name), sizeBytes: file.sizeBytes)
         }
 
         // The oldest files are removed first, so that the newest state stays restorable for as long as possible.

@@ -157,7 +157,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
 
             guard file.name.history == nil else { return file }
             // The name of an earlier release's snapshot lacks the history's ID, so the ID is read from the file.
-            file.name = (try? SnapshotIdentity(of: file.text, at: location))?.proving(file.name) ?? file.name
+            file.name = (try? SnapshotIdentity(of: file.text, at: location))?.completedName(file.name) ?? file.name
             return file
         }
 

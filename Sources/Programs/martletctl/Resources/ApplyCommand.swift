@@ -46,7 +46,7 @@ struct ApplyCommand: AsyncParsableCommand {
 
         let input = try manifests.read()
         let ending = dryRun ? " (dry run)" : ""
-        try await global.store(options) { store, _ in
+        try await global.withStore(options) { store, _ in
             _ = try await store.apply(input, options: settings) { event in
                 switch event {
                 case .warning(let warning): Output.error("Warning: " + warning)

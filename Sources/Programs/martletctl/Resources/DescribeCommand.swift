@@ -24,7 +24,7 @@ struct DescribeCommand: AsyncParsableCommand {
             throw CommandError.badArguments("name the objects, as in: describe configmap NAME")
         }
 
-        try await global.store(options) { store, client in
+        try await global.withStore(options) { store, client in
             let kind = try await options.resolve(word, store)
             for (index, name) in names.enumerated() {
                 for found in try await store.listing(of: kind, names: [name], namespace: options.namespace) {

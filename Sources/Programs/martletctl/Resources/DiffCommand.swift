@@ -17,7 +17,7 @@ struct DiffCommand: AsyncParsableCommand {
     func run() async throws {
         let settings = try ApplyOptions(options, pruning, secrets)
         let input = try manifests.read()
-        let diff = try await global.store(options) { store, _ in
+        let diff = try await global.withStore(options) { store, _ in
             do { return try await store.diff(input, options: settings) } catch let error as ManifestError {
                 throw CommandError.invalidInput(error.description)
             }
@@ -33,7 +33,7 @@ struct DiffCommand: AsyncParsableCommand {
 
     /// True if the arguments ask for `diff`, even if they are invalid. An error in the arguments must then exit with 2,
     /// because 1 means a difference.
-    static func isMeant(by line: [String]) -> Bool {
+    static func isRequested(by line: [String]) -> Bool {
         guard line.contains("diff") else { return false }
         // An unknown flag before the command takes the command's name for its value.
         guard let tree = try? CommandTree(line, tool: .current), !tree.isGroup else { return true }

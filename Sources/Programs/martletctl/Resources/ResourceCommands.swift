@@ -94,7 +94,7 @@ struct ManifestOptions: ParsableArguments {
 
 extension GlobalOptions {
     /// Runs `body` with the object store at the endpoints. A store error ends the command with one line.
-    func store<Result: Sendable>(
+    func withStore<Result: Sendable>(
         _ options: ResourceOptions, _ body: (ObjectStore, EtcdClient) async throws -> Result
     ) async throws -> Result {
         try await session { client in

@@ -58,7 +58,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         let input = manifests.filename.isEmpty ? nil : try Manifests.read(manifests.filename)
         for warning in input?.warnings ?? [] { Output.error("Warning: " + warning) }
 
-        try await global.store(options) { store, _ in
+        try await global.withStore(options) { store, _ in
             var problems: [String] = []
             var guards = DeletionGuard()
             guards.isProtected = try await bypass.protects(store)

@@ -63,7 +63,7 @@ struct ResourceGetCommand: AsyncParsableCommand {
         }
 
         var choice = try ObjectChoice(selector)
-        try await global.store(options) { store, _ in
+        try await global.withStore(options) { store, _ in
             let kind = try await options.resolve(word, store)
             let resource = kind.resource
             let objects = store.objects(resource, codec: OpaqueCodec())

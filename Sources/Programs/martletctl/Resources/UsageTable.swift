@@ -26,7 +26,7 @@ struct UsageTable {
             Output.error("Warning: --namespace and --resource have no effect here: the table covers the whole store")
         }
 
-        try await global.store(options) { store, client in
+        try await global.withStore(options) { store, client in
             var round = 0
             while iterations == 0 || round < iterations {
                 let table = try await read(client, root: store.root, isExact: usage.exact, seconds: seconds)

@@ -82,7 +82,7 @@ extension GlobalOptions {
         limits: TransactionLimits = TransactionLimits(),
         _ body: (Undeletion, ObjectStore, ProgressDisplay) async throws -> Void
     ) async throws {
-        try await store(objects) { store, client in
+        try await withStore(objects) { store, client in
             let display = ProgressDisplay(self)
             defer { display.end() }
             let progress = UndeleteProgress(

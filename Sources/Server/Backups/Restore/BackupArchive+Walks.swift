@@ -43,7 +43,8 @@ extension BackupArchive {
                 }
 
                 let next =
-                    chain.standsAlone(snapshot) ? start.index : snapshots.dropFirst(position + 1).first?.end.index
+                    chain.lacksFollowingFiles(snapshot)
+                    ? start.index : snapshots.dropFirst(position + 1).first?.end.index
                 // The incremental files up to the newest snapshot may not have been sent yet.
                 try advance(replay, in: chain, to: .newest, through: next.map { min($0, chain.head.index) })
 
@@ -65,7 +66,7 @@ extension BackupArchive {
         var hasBegun = false
 
         for snapshot in snapshots(of: chain, since: since, onProblem)
-        where (reached..<head).contains(snapshot.end.index) && !chain.standsAlone(snapshot) {
+        where (reached..<head).contains(snapshot.end.index) && !chain.lacksFollowingFiles(snapshot) {
             do {
                 let replay = try open(snapshot)
                 defer { reached = min(head, replay.moment.index.advanced(by: 1)) }

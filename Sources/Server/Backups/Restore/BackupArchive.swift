@@ -49,7 +49,7 @@ package final class BackupArchive {
         ends = Dictionary(
             listed.compactMap { name in name.history.map { ($0, name.end.index) } }, uniquingKeysWith: max)
 
-        let names = EarlierSnapshots(location: location, identities: identities).completing(listed)
+        let names = EarlierSnapshots(location: location, identities: identities).completedNames(listed)
         newestRevision = names.map(\.end.revision).max() ?? 0
         chains = BackupChain.group(names).filter { found in
             if let history, found.history == nil || found.history != UInt64(history, radix: 16) { return false }
@@ -239,7 +239,7 @@ package final class BackupArchive {
 
         // The target was not reached. The error gives the most specific reason that is known.
         if problem == nil, let snapshot = chain.snapshots.last(where: { $0.end.index <= replay.moment.index }),
-            chain.standsAlone(snapshot)
+            chain.lacksFollowingFiles(snapshot)
         {
             problem = "only snapshots are kept for that period"
         }

@@ -11,7 +11,7 @@ struct EarlierSnapshots {
 
     /// Adds the entry and the history to the names that lack them. The name of an unreadable file stays as it is, and
     /// the error is reported when the file is needed.
-    func completing(_ names: [BackupName]) -> [BackupName] {
+    func completedNames(_ names: [BackupName]) -> [BackupName] {
         var result = names.filter { $0.history != nil }
         let hasNamedHistory = !result.isEmpty
 

@@ -5,7 +5,7 @@ package struct AccessReport: Report {
     /// Why the member cannot renew its certificates; empty if it can.
     package var renewalFault = ""
     /// The recent clients whose certificates expire soon.
-    package var endingClients: [ClientCertificateReport] = []
+    package var expiringClients: [ClientCertificateReport] = []
     /// The value of `--initial-advertise-peer-urls`, sorted; empty if the flag is not given.
     package var givenPeerURLs: [String] = []
     /// The URLs that the member has last dialled, for the peers to which it is connected.
@@ -22,7 +22,7 @@ package struct AccessReport: Report {
     package mutating func list(_ field: inout ReportFields) {
         field("hasOwnAuthority", &hasOwnAuthority)
         field("renewalFault", &renewalFault)
-        field("endingClients", &endingClients)
+        field("endingClients", &expiringClients)
         field("givenPeerURLs", &givenPeerURLs)
         field("dialledURLs", &dialledURLs)
         field("borrowers", &borrowers)
@@ -48,7 +48,7 @@ package struct ClientCertificateReport: Report, Equatable {
         self.endTime = endTime
     }
 
-    package func endsSoon(now: Double) -> Bool { Double(endTime) - now < Limits.certificateWarningSeconds }
+    package func expiresSoon(now: Double) -> Bool { Double(endTime) - now < Limits.certificateWarningSeconds }
 
     package mutating func list(_ field: inout ReportFields) {
         field("name", &name)
@@ -61,7 +61,8 @@ extension MemberReport {
     /// Removes what only administrators may see: who writes, and the addresses of clients.
     package mutating func hideClients() {
         writers = []
+        // The report still shows that some client keeps compacted history with an unread response.
         lateReaders = lateReaders.isEmpty ? [] : ["a client"]
-        for index in access.endingClients.indices { access.endingClients[index].address = "" }
+        for index in access.expiringClients.indices { access.expiringClients[index].address = "" }
     }
 }

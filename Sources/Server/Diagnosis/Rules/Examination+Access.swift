@@ -7,7 +7,7 @@ extension Examination {
         var seen: [ClientCertificateReport] = []
         for member in cluster.members {
             guard let report = member.report else { continue }
-            for client in report.access.endingClients where !seen.contains(client) {
+            for client in report.access.expiringClients where !seen.contains(client) {
                 seen.append(client)
                 let origin = client.address.isEmpty ? "" : " at \(client.address)"
                 checkClientCertificate(
@@ -34,7 +34,7 @@ extension Examination {
         _ client: ClientCertificateReport, of owner: String, directory: String? = nil, hasOwnAuthority: Bool,
         now: Double
     ) {
-        guard client.endsSoon(now: now) else { return }
+        guard client.expiresSoon(now: now) else { return }
 
         let secondsLeft = Double(client.endTime) - now
         let expiry =

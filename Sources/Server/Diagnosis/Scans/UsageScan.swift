@@ -9,6 +9,8 @@ package final class UsageScan: StoreScan {
     private static let rowsMax = 1000
     private static let prefixBytesMax = 512
     private static let largestMax = 10
+    /// The protobuf field number of `RangeResponse.kvs`.
+    private static let keyValuesField: UInt32 = 2
 
     private let scope: KeyScope
     private let grouping: KeyGrouping
@@ -46,9 +48,9 @@ package final class UsageScan: StoreScan {
             report.historyAfter = Int(walk.floor)
             report.isHistoryComplete = walk.isComplete
         } else if let span = unread.spans.first {
-            let rows = try source.rows(span.start, span.queryEnd, limit: ScannedStore.stepRows)
-            for row in rows { count(row, bytes: source.size(row.key).rowBytes) }
-            if let last = rows.last { unread.drop(through: last.key) } else { unread.dropFirstSpan() }
+            let keys = try source.rows(span.start, span.queryEnd, limit: ScannedStore.stepRows)
+            for stored in keys { count(stored, bytes: source.size(stored.key).rowBytes) }
+            if let last = keys.last { unread.drop(through: last.key) } else { unread.dropFirstSpan() }
         } else if !watched.isEmpty {
             for (key, watchers) in watched.prefix(ScannedStore.stepRows) where scope.contains(key) {
                 let rowIndex = rowIndex(of: key)
@@ -68,23 +70,23 @@ package final class UsageScan: StoreScan {
         let rowIndex = rowIndex(of: key)
         report.rows[rowIndex].revisions += 1
         // Includes the protobuf tag and length, to match the sizes that the index reports.
-        report.rows[rowIndex].historyBytes += ProtoSize.bytes(2, count: event.recordCount)
+        report.rows[rowIndex].historyBytes += ProtoSize.bytes(Self.keyValuesField, count: event.recordCount)
         if revision > recentAfter { report.rows[rowIndex].recentWrites += 1 }
     }
 
-    private func count(_ row: ScannedStore.Row, bytes: Int) {
-        let rowIndex = rowIndex(of: row.key)
+    private func count(_ stored: ScannedStore.Row, bytes: Int) {
+        let rowIndex = rowIndex(of: stored.key)
         report.rows[rowIndex].keys += 1
         report.rows[rowIndex].bytes += bytes
-        report.rows[rowIndex].writes += Int(row.version)
+        report.rows[rowIndex].writes += Int(stored.version)
 
         // A current record is not history, so its size is subtracted again if the history walk has counted it.
-        if row.revision > report.historyAfter, row.revision <= report.revision {
+        if stored.revision > report.historyAfter, stored.revision <= report.revision {
             report.rows[rowIndex].historyBytes = max(0, report.rows[rowIndex].historyBytes - bytes)
         }
 
         guard largest.count < Self.largestMax || bytes > largest[largest.count - 1].bytes else { return }
-        largest.insert((row.key, bytes), at: largest.firstIndex { $0.bytes < bytes } ?? largest.count)
+        largest.insert((stored.key, bytes), at: largest.firstIndex { $0.bytes < bytes } ?? largest.count)
         if largest.count > Self.largestMax { largest.removeLast() }
     }
 

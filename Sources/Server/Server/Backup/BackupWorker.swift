@@ -40,7 +40,7 @@ final class BackupWorker: @unchecked Sendable {
         let isStopped = Latch()
         let held = Held()
         location = try settings.openLocation { milliseconds in
-            held.image?.checkLimits()
+            held.image?.closeIfOverLimit()
             return isStopped.wait(milliseconds: milliseconds)
         }
 
@@ -89,7 +89,8 @@ final class BackupWorker: @unchecked Sendable {
                 throw TransferError("\(name.text) is encrypted for other recipients")
             }
         case .identify(let name):
-            return .identified(try SnapshotIdentity(of: name.text, at: location) { try checkRunning() }.proving(name))
+            return .identified(
+                try SnapshotIdentity(of: name.text, at: location) { try checkRunning() }.completedName(name))
         case .remove(let text): try location.remove(text)
         }
         return .done

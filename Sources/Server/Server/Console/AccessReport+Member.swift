@@ -11,7 +11,7 @@ extension AccessReport {
         self.init()
         hasOwnAuthority = configuration.pki != nil
         renewalFault = configuration.pki?.faults.current ?? ""
-        endingClients = clients.current().filter { $0.endsSoon(now: now) }
+        expiringClients = clients.current().filter { $0.expiresSoon(now: now) }
 
         givenPeerURLs = configuration.givenPeerURLs
         // A link that uses a lent connection keeps the URL of its last attempt, which may be outdated.

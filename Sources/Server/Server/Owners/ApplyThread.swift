@@ -94,8 +94,8 @@ final class ApplyThread {
 
     private var store: Store { stateMachine.store }
 
-    private var view: ApplyView {
-        var view = ApplyView()
+    private var view: ApplyInputs {
+        var view = ApplyInputs()
         view.isAwaited = status.raft.awaitsApplied.load(ordering: .relaxed)
         view.isFollower = status.raft.leader.load(ordering: .relaxed) != stateMachine.identity.memberID.rawValue
         view.isDiskFull = status.disks.isFull

@@ -13,7 +13,7 @@ extension MemberDriver {
         let items = withBug(applyInbox.prefix(itemsMax))
         applyInbox.removeFirst(items.count)
 
-        try applier.step(items.map { altered($0) }, now: now, view: applyView, into: &applyActions)
+        try applier.step(items.map { altered($0) }, now: now, view: applyInputs, into: &applyActions)
         published = applyActions.published ?? published
         replicaInbox += withBug(applied: applyActions.replicaEvents)
         if options.rests, !applyActions.wakesReplica { silentEvents += applyActions.replicaEvents.count }
@@ -23,8 +23,8 @@ extension MemberDriver {
         maintainStore()
     }
 
-    private var applyView: ApplyView {
-        var view = ApplyView()
+    private var applyInputs: ApplyInputs {
+        var view = ApplyInputs()
         view.isAwaited = raft.awaitsApplied
         view.isFollower = !raft.isLeader
         view.isDiskFull = isDiskFull
@@ -46,7 +46,7 @@ extension MemberDriver {
     }
 
     private func maintainStore() {
-        let upkeep = withBug(applier.maintainStore(now: now, view: applyView))
+        let upkeep = withBug(applier.maintainStore(now: now, view: applyInputs))
         liveBytes = upkeep.countedBytes
         hasMoreToSweep = upkeep.hasMore
 

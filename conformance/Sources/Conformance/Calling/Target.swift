@@ -20,8 +20,8 @@ package final class Target: Sendable {
     }
 
     /// The default time limit of a call.
-    package static var callTimeout: TimeAmount { .seconds(15).patient }
-    private static var dialTimeout: TimeAmount { .seconds(5).patient }
+    package static var callTimeout: TimeAmount { .seconds(15).atLeastMinimumWait }
+    private static var dialTimeout: TimeAmount { .seconds(5).atLeastMinimumWait }
 
     /// A target without restrictions. A case gets only a guarded one.
     ///
@@ -115,7 +115,8 @@ package final class Target: Sendable {
             let responses: [HTTPClient.Response] = try await Transcript.recording(
                 { requests.map { Self.describe($0) }.joined(separator: "; ") },
                 describe: { $0.map { "\($0.status) \($0.text.prefix(500))" }.joined(separator: "; ") },
-                { try await HTTPClient.send(requests, to: address, tls: tls, timeout: .seconds(10).patient) })
+                { try await HTTPClient.send(requests, to: address, tls: tls, timeout: .seconds(10).atLeastMinimumWait) }
+            )
 
             for (request, response) in zip(requests, responses) where response.status == 200 {
                 guard let method = Method(gatewayTarget: request.target) else { continue }

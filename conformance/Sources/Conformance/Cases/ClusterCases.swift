@@ -74,7 +74,7 @@ enum ClusterCases {
     private static func stableLeadership(_ context: CaseContext) async throws -> (
         leaders: Set<UInt64>, members: Set<UInt64>
     ) {
-        let deadline = ContinuousClock.now + Duration.seconds(5).patient
+        let deadline = ContinuousClock.now + Duration.seconds(5).atLeastMinimumWait
         while true {
             let (leaders, members) = try await leadership(context)
             if leaders.count == 1, !leaders.contains(0) { return (leaders, members) }

@@ -172,7 +172,7 @@ enum FaultCases {
 
     /// Repeats a write until it succeeds or the time limit (see `Patience`) expires.
     private static func eventually(_ write: () async throws -> Int64) async throws -> Int64 {
-        let deadline = ContinuousClock.now + Duration.seconds(10).patient
+        let deadline = ContinuousClock.now + Duration.seconds(10).atLeastMinimumWait
         while true {
             do { return try await write() } catch {
                 if ContinuousClock.now >= deadline { throw error }

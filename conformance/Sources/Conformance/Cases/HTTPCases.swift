@@ -26,7 +26,7 @@ enum HTTPCases {
             for number in 0..<25 { try await context.put("a", "\(number)") }
 
             // The server may count a call shortly after it has responded.
-            let deadline = ContinuousClock.now + Duration.seconds(5).patient
+            let deadline = ContinuousClock.now + Duration.seconds(5).atLeastMinimumWait
             while try await counter(context, name) < before + 25, ContinuousClock.now < deadline {
                 try await Task.sleep(for: .milliseconds(10))
             }

@@ -46,7 +46,7 @@ enum KVCases {
         var last = Etcdserverpb_RangeResponse()
         var parts = 0
         reading: while true {
-            switch await stream.next(within: .seconds(10).patient) {
+            switch await stream.next(within: .seconds(10).atLeastMinimumWait) {
             case .message(let bytes):
                 last = try Etcdserverpb_RangeStreamResponse(serializedBytes: bytes).rangeResponse
                 rows += last.kvs

@@ -55,7 +55,7 @@ enum KubernetesCases {
         let wanted = try await context.put("services/a")
 
         // A store may ignore a request, or report an older revision. The API server asks again every 100 ms.
-        let deadline = ContinuousClock.now + Duration.seconds(3).patient
+        let deadline = ContinuousClock.now + Duration.seconds(3).atLeastMinimumWait
         var reported: Int64 = 0
         while reported < wanted, ContinuousClock.now < deadline {
             try await watch.requestProgress()

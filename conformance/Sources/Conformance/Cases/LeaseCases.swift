@@ -108,7 +108,7 @@ enum LeaseCases {
         request.id = lease
         try await stream.send(try request.serializedBytes())
 
-        guard case .message(let bytes)? = await stream.next(within: .seconds(5).patient) else {
+        guard case .message(let bytes)? = await stream.next(within: .seconds(5).atLeastMinimumWait) else {
             throw CaseFailure("no response to a keep-alive on member \(endpoint)")
         }
         return try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: bytes).ttl

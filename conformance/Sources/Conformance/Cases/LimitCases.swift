@@ -81,7 +81,7 @@ enum LimitCases {
 
         try await context.compact(deleted.revision, isPhysical: true)
         let _: Etcdserverpb_DefragmentResponse = try await context.call(
-            Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
+            Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).atLeastMinimumWait)
 
         var disarm = Etcdserverpb_AlarmRequest()
         disarm.action = .deactivate
@@ -89,7 +89,7 @@ enum LimitCases {
         disarm.memberID = try await context.status().header.memberID
         let _: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), disarm)
 
-        let deadline = ContinuousClock.now + Duration.seconds(20).patient
+        let deadline = ContinuousClock.now + Duration.seconds(20).atLeastMinimumWait
         while true {
             do throws(RPCStatus) {
                 try await context.put("again", "x")

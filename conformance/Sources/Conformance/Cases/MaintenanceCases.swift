@@ -28,7 +28,7 @@ enum MaintenanceCases {
 
             _ = try await read(context)
             let before = load.newestRevision
-            let deadline = ContinuousClock.now + Duration.seconds(5).patient
+            let deadline = ContinuousClock.now + Duration.seconds(5).atLeastMinimumWait
             while load.newestRevision <= before {
                 try context.expect(ContinuousClock.now < deadline, "no write came through after the snapshot")
                 try await Task.sleep(for: .milliseconds(10))
@@ -47,7 +47,7 @@ enum MaintenanceCases {
 
             for _ in 0..<3 {
                 let _: Etcdserverpb_DefragmentResponse = try await context.call(
-                    Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).patient)
+                    Method(.defragment), Etcdserverpb_DefragmentRequest(), timeout: .seconds(30).atLeastMinimumWait)
                 try await Task.sleep(for: .milliseconds(50))
             }
 
@@ -103,7 +103,7 @@ enum MaintenanceCases {
         var bytes: [UInt8] = []
         var remaining: UInt64 = .max
         while true {
-            switch await stream.next(within: .seconds(20).patient) {
+            switch await stream.next(within: .seconds(20).atLeastMinimumWait) {
             case .message(let message):
                 let part = try Etcdserverpb_SnapshotResponse(serializedBytes: message)
                 try context.expect(part.remainingBytes <= remaining, "remaining_bytes grows")

@@ -171,7 +171,7 @@ enum TLSCases {
                 "mv \(files.path("new.key")) \(files.path("server.key")) && "
                     + "mv \(files.path("new.crt")) \(files.path("server.crt"))")
 
-            let deadline = ContinuousClock.now + Duration.seconds(10).patient
+            let deadline = ContinuousClock.now + Duration.seconds(10).atLeastMinimumWait
             while true {
                 let shown = try await Shell.run(line).output
                 // openssl prints the serial number 99 in hexadecimal.

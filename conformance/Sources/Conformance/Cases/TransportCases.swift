@@ -21,11 +21,11 @@ enum TransportCases {
             // The watch is usually created before the deadline.
             try? await WatchReader(stream).send(context.watchRequest("a"))
 
-            var item = await stream.next(within: .seconds(5).patient)
+            var item = await stream.next(within: .seconds(5).atLeastMinimumWait)
             if case .message(let bytes)? = item {
                 let response = try Etcdserverpb_WatchResponse(serializedBytes: bytes)
                 try context.expect(response.created && !response.canceled, "the watch was not created")
-                item = await stream.next(within: .seconds(5).patient)
+                item = await stream.next(within: .seconds(5).atLeastMinimumWait)
             }
             guard case .end(let status)? = item else { throw CaseFailure("the stream goes on after its deadline") }
 
@@ -63,7 +63,7 @@ enum TransportCases {
                 _ = try? await call.value
             }
 
-            _ = try await channel.unary(Method(.range), request, deadline: .now() + .seconds(5).patient)
+            _ = try await channel.unary(Method(.range), request, deadline: .now() + .seconds(5).atLeastMinimumWait)
         },
         Case(
             "transport", "malformed-message",
@@ -138,10 +138,10 @@ enum TransportCases {
             try await stream.send(try context.listRequest("none").serializedBytes())
             stream.finish()
 
-            guard case .message? = await stream.next(within: .seconds(5).patient) else {
+            guard case .message? = await stream.next(within: .seconds(5).atLeastMinimumWait) else {
                 throw CaseFailure("no response")
             }
-            guard case .end(let status)? = await stream.next(within: .seconds(5).patient) else {
+            guard case .end(let status)? = await stream.next(within: .seconds(5).atLeastMinimumWait) else {
                 throw CaseFailure("no end")
             }
             try context.expectEqual(status.code, .ok, "how the call ended")

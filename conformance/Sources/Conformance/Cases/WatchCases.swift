@@ -131,7 +131,7 @@ enum WatchCases {
 
             let end = ContinuousClock.now + .milliseconds(120)
             while ContinuousClock.now < end || isFinalRound, log.lastRevision < last {
-                let limit: Duration = isFinalRound ? .seconds(5).patient : .milliseconds(50)
+                let limit: Duration = isFinalRound ? .seconds(5).atLeastMinimumWait : .milliseconds(50)
                 guard let response = try await watch.next(within: limit) else {
                     try context.expect(!isFinalRound, "the last event does not come after a reconnect")
                     continue
@@ -178,7 +178,7 @@ enum WatchCases {
         // last event before that response.
         var promises: [(revision: Int64, seen: Int64)] = []
         var last = Int64.max
-        let deadline = ContinuousClock.now + Duration.seconds(50).patient
+        let deadline = ContinuousClock.now + Duration.seconds(50).atLeastMinimumWait
 
         while log.lastRevision < last {
             try context.expect(ContinuousClock.now < deadline, "the watch does not come to its end")
@@ -229,7 +229,7 @@ enum WatchCases {
                 guard let response = try await watch.next(within: .milliseconds(500)) else {
                     asked += 1
                     try context.expect(
-                        asked < max(20, Int(Patience.least / .milliseconds(500))),
+                        asked < max(20, Int(Patience.minimumWait / .milliseconds(500))),
                         "the watch does not come to the current revision")
                     try await watch.requestProgress()
                     continue
@@ -302,7 +302,7 @@ enum WatchCases {
             if number % 20 == 0 {
                 let reply = try await channel.unary(
                     Method(.range), try context.listRequest("none").serializedBytes(),
-                    deadline: .now() + .seconds(5).patient)
+                    deadline: .now() + .seconds(5).atLeastMinimumWait)
                 try context.expect(!reply.isEmpty, "a read on the slow reader's connection")
             }
         }

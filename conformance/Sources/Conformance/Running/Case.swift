@@ -56,13 +56,13 @@ package struct Case: Sendable {
     private var formerArea: String? { area == "guarantees" ? "kubernetes" : nil }
 
     /// `id`, and the ID that the case had in earlier releases.
-    var ids: [String] { [id] + (formerArea.map { [$0 + "/" + name] } ?? []) }
+    var currentAndFormerIDs: [String] { [id] + (formerArea.map { [$0 + "/" + name] } ?? []) }
 
     /// Returns whether `--only` and `--case` choose the case. Empty lists choose all cases.
     package func isChosen(areas: some Collection<String>, filters: [String]) -> Bool {
         guard !filters.isEmpty else { return areas.isEmpty || areas.contains(area) }
         let isInAreas = areas.isEmpty || areas.contains { $0 == area || $0 == formerArea }
-        return isInAreas && filters.contains { filter in ids.contains { $0.contains(filter) } }
+        return isInAreas && filters.contains { filter in currentAndFormerIDs.contains { $0.contains(filter) } }
     }
 
     /// True if the case needs a private server.

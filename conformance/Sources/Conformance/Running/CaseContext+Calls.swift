@@ -178,8 +178,8 @@ package struct WatchReader: Sendable {
 
     /// The next response. Fails the case if there is none within the time limit.
     package func nextResponse(within limit: Duration = .seconds(10)) async throws -> Etcdserverpb_WatchResponse {
-        guard let response = try await next(within: limit.patient) else {
-            throw CaseFailure("no response on the watch stream within \(limit.patient)")
+        guard let response = try await next(within: limit.atLeastMinimumWait) else {
+            throw CaseFailure("no response on the watch stream within \(limit.atLeastMinimumWait)")
         }
         return response
     }
@@ -224,10 +224,10 @@ package struct WatchReader: Sendable {
     /// The next `count` events, from one or more responses.
     package func events(_ count: Int, within limit: Duration = .seconds(20)) async throws -> [Mvccpb_Event] {
         var events: [Mvccpb_Event] = []
-        let deadline = ContinuousClock.now + limit.patient
+        let deadline = ContinuousClock.now + limit.atLeastMinimumWait
         while events.count < count {
             guard let response = try await next(within: deadline - ContinuousClock.now) else {
-                throw CaseFailure("\(events.count) of \(count) events came within \(limit.patient)")
+                throw CaseFailure("\(events.count) of \(count) events came within \(limit.atLeastMinimumWait)")
             }
             if response.canceled { throw CaseFailure("the watch was cancelled: \(response.cancelReason)") }
             events += response.events

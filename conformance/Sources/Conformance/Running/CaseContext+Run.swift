@@ -34,7 +34,7 @@ extension CaseContext {
 
         let watchdog = Task {
             // The limit allows for a case that waits several times, one after another.
-            let limit = max(item.timeout, Patience.least * 3)
+            let limit = max(item.timeout, Patience.minimumWait * 3)
             let deadline = ContinuousClock.now + limit
             while ContinuousClock.now < deadline, !hasCrashed() { try await Task.sleep(for: .milliseconds(100)) }
             continuation.yield(CaseFailure(hasCrashed() ? "the case could not finish" : "not done within \(limit)"))

@@ -5,15 +5,15 @@ package import NIOCore
 ///
 /// The value belongs to a task and its child tasks. `RunOptions.patience` sets it for a run.
 package enum Patience {
-    @TaskLocal package static var least: Duration = .seconds(60)
+    @TaskLocal package static var minimumWait: Duration = .seconds(60)
 }
 
 extension Duration {
-    /// This duration, but at least `Patience.least`.
-    package var patient: Duration { max(self, Patience.least) }
+    /// This duration, but at least `Patience.minimumWait`.
+    package var atLeastMinimumWait: Duration { max(self, Patience.minimumWait) }
 }
 
 extension TimeAmount {
-    /// This duration, but at least `Patience.least`.
-    package var patient: TimeAmount { max(self, TimeAmount(Patience.least)) }
+    /// This duration, but at least `Patience.minimumWait`.
+    package var atLeastMinimumWait: TimeAmount { max(self, TimeAmount(Patience.minimumWait)) }
 }

@@ -39,7 +39,7 @@ package final class Runner {
 
     /// Runs the selected cases. Throws `SuiteError` if there is none, or if no server can be reached.
     package func run() async throws -> RunReport {
-        try await Patience.$least.withValue(options.patience) {
+        try await Patience.$minimumWait.withValue(options.patience) {
             do {
                 let report = try await runAll()
                 await finish()
@@ -156,7 +156,7 @@ package final class Runner {
         guard case .failed(let message) = result.outcome else { return result }
 
         result.command = (options.command + ["--exact", "--case", item.id]).map(Shell.quoted).joined(separator: " ")
-        if let reason = item.ids.compactMap({ options.deviations.reason($0, failure: message) }).first {
+        if let reason = item.currentAndFormerIDs.compactMap({ options.deviations.reason($0, failure: message) }).first {
             result.outcome = .deviates(message, reason: reason)
         } else {
             countTimeout(since: start)

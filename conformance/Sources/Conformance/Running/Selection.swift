@@ -26,6 +26,6 @@ package struct Selection: Sendable {
 
     private func matches(_ item: Case, areas: Set<String>, filters: [String]) -> Bool {
         guard item.isChosen(areas: areas, filters: filters) else { return false }
-        return !isExact || filters.isEmpty || item.ids.contains(where: filters.contains)
+        return !isExact || filters.isEmpty || item.currentAndFormerIDs.contains(where: filters.contains)
     }
 }

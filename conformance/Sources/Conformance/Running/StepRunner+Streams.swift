@@ -25,7 +25,8 @@ extension StepRunner {
         let create = Value.map([.init(name: "create_request", value: step.value["create"] ?? .map([]))])
         try await stream.send(try encode(method, create))
 
-        let response = try await next(stream, method, within: .seconds(10).patient, expected: .text("created"))
+        let response = try await next(
+            stream, method, within: .seconds(10).atLeastMinimumWait, expected: .text("created"))
         try check(
             .map([.init(name: "created", value: .bool(true)), .init(name: "events", value: .null)]), response, method)
         if let expected = step.value["response"] {
@@ -38,7 +39,7 @@ extension StepRunner {
 
     func expect(_ step: Step) async throws {
         let (method, stream) = try stream(step)
-        let time = try limit(step, "within", milliseconds: 10_000).patient
+        let time = try limit(step, "within", milliseconds: 10_000).atLeastMinimumWait
         let response = try await next(stream, method, within: time, expected: step.value["response"] ?? .map([]))
         try check(step.value["response"] ?? .map([]), response, method)
         try await save(step, response)
@@ -47,7 +48,7 @@ extension StepRunner {
     func events(_ step: Step) async throws {
         let (method, stream) = try stream(step)
         let expected = try scope.items(step.value["list"] ?? .list([]))
-        let deadline = ContinuousClock.now + (try limit(step, "within", milliseconds: 10_000)).patient
+        let deadline = ContinuousClock.now + (try limit(step, "within", milliseconds: 10_000)).atLeastMinimumWait
 
         var events: [Value] = []
         while events.count < expected.count {
@@ -80,7 +81,7 @@ extension StepRunner {
 
     func ended(_ step: Step) async throws {
         let (method, stream) = try stream(step)
-        switch await stream.next(within: try limit(step, "within", milliseconds: 10_000).patient) {
+        switch await stream.next(within: try limit(step, "within", milliseconds: 10_000).atLeastMinimumWait) {
         case .message(let bytes): throw CaseFailure("expected the end, got \(try method.decode(bytes))")
         case .end(let status):
             if step.value["error"] != nil { return try check(step, status) }
@@ -109,7 +110,7 @@ extension StepRunner {
     func http(_ step: Step) async throws {
         guard let limit = step.value["eventually"] else { return try await httpOnce(step) }
 
-        let deadline = ContinuousClock.now + Duration.milliseconds(Int64(try scope.integer(limit))).patient
+        let deadline = ContinuousClock.now + Duration.milliseconds(Int64(try scope.integer(limit))).atLeastMinimumWait
         while true {
             do {
                 return try await httpOnce(step)

@@ -90,7 +90,7 @@ final class StepRunner {
     private func call(_ step: Step) async throws {
         guard let limit = step.value["eventually"] else { return try await callOnce(step) }
 
-        let deadline = ContinuousClock.now + Duration.milliseconds(Int64(try scope.integer(limit))).patient
+        let deadline = ContinuousClock.now + Duration.milliseconds(Int64(try scope.integer(limit))).atLeastMinimumWait
         while true {
             do {
                 return try await callOnce(step)
@@ -111,7 +111,7 @@ final class StepRunner {
         do throws(RPCStatus) {
             reply = try await context.target.unary(
                 method, request, endpoint: endpoint, metadata: metadata(step),
-                timeout: timeout?.patient ?? Target.callTimeout)
+                timeout: timeout?.atLeastMinimumWait ?? Target.callTimeout)
         } catch {
             return try check(step, error)
         }

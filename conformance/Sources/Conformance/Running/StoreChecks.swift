@@ -59,7 +59,7 @@ enum StoreChecks {
 
     /// Waits until each endpoint responds to a read, even if with an error. Returns the problem if one does not.
     static func outage(of target: Target, unless hasCrashed: () -> Bool) async -> String? {
-        let limit = max(Patience.least / 2, .seconds(2))
+        let limit = max(Patience.minimumWait / 2, .seconds(2))
         let deadline = ContinuousClock.now + limit
         var request = Etcdserverpb_RangeRequest()
         request.key = Data("/registry/health".utf8)

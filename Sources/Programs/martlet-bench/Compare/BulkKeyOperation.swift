@@ -7,7 +7,7 @@ import NIOCore
 import SwiftProtobuf
 
 /// A call that changes many keys. The benchmark measures how long the call delays another client's writes.
-enum LongOperation: String, CaseIterable {
+enum BulkKeyOperation: String, CaseIterable {
     case delete, revoke, compact
 
     private static let lease: Int64 = 1
