@@ -119,26 +119,14 @@ package struct DirectoryCheck {
         progress("timing the disk", nil, nil, "")
         do { try timeSyncs(&report.disk) } catch { verdict.notChecked.append("the disk's speed (\(error))") }
 
-        var cluster = ClusterReport()
-        cluster.members = state.members.filter { $0.id != identity.memberID }.map {
-            ObservedMember(id: $0.id.description, name: $0.name, isLearner: $0.isLearner)
-        }
-        let name = state.members.first { $0.id == identity.memberID }?.name ?? ""
-        var own = ObservedMember(id: identity.memberID.description, name: name, isLearner: false)
-        own.report = report
-        cluster.members.append(own)
+        let cluster = clusterReport(of: state.members, ownID: identity.memberID, report: report)
 
         progress("summing up keys", nil, nil, "")
         var examination = Examination(cluster, usage: try usage(of: ScannedStore(store, reader: reader)))
         // Only a cluster with a CA of its own records its members' keys.
         let hasOwnAuthority = state.members.contains { !$0.key.isEmpty }
         if state.removed.contains(identity.memberID) {
-            examination.add(
-                .critical, .memberRemoved, "The member was removed from its cluster.", why: "It refuses to start.",
-                remedy: "Add it again with this command at a running member, and start it with an empty data "
-                    + "directory and the token or the settings that the command prints:",
-                command: hasOwnAuthority
-                    ? "martletctl token create" : "martletctl member add NAME --learner --peer-urls URL")
+            reportRemoval(hasOwnAuthority: hasOwnAuthority, to: &examination)
         }
         try checkStartMarkers(&examination)
         if let fault = store.opening.catalogFault {
@@ -155,6 +143,29 @@ package struct DirectoryCheck {
             "\(subject): member \(identity.memberID), revision \(report.store.revision), \(verified) records verified, "
             + "\(log.entryCount) more entries in the log."
         return verdict
+    }
+
+    /// Describes the stored cluster, in which only the examined member has a report.
+    private func clusterReport(of members: [ClusterMember], ownID: MemberID, report: MemberReport) -> ClusterReport {
+        var cluster = ClusterReport()
+        cluster.members = members.filter { $0.id != ownID }.map {
+            ObservedMember(id: $0.id.description, name: $0.name, isLearner: $0.isLearner)
+        }
+
+        let name = members.first { $0.id == ownID }?.name ?? ""
+        var own = ObservedMember(id: ownID.description, name: name, isLearner: false)
+        own.report = report
+        cluster.members.append(own)
+        return cluster
+    }
+
+    private func reportRemoval(hasOwnAuthority: Bool, to examination: inout Examination) {
+        examination.add(
+            .critical, .memberRemoved, "The member was removed from its cluster.", why: "It refuses to start.",
+            remedy: "Add it again with this command at a running member, and start it with an empty data "
+                + "directory and the token or the settings that the command prints:",
+            command: hasOwnAuthority
+                ? "martletctl token create" : "martletctl member add NAME --learner --peer-urls URL")
     }
 
     /// Reads and verifies every record of the store, and returns their number.

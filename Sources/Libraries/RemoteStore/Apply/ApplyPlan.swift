@@ -88,18 +88,7 @@ struct ApplyPlan: Sendable {
             }
             indexByKey[Array(key.utf8)] = index
 
-            var live = try await store.storage.get(key).record
-            // An object that was stored before its definition may have another key, from which it must move.
-            if batch.kind.source == .defined {
-                for location in try await misplaced.find(batch.kind, name: object.name, namespace: object.namespace)
-                where moving.insert(location.key).inserted {
-                    guard let record = try await store.storage.get(location.key).record,
-                        record.object?.kind == object.kind
-                    else { continue }
-                    if let live { refuseMove(of: record, to: key, rival: live.key) } else { live = record }
-                }
-            }
-
+            let live = try await storedRecord(of: object, batch.kind, at: key, misplaced: &misplaced, moving: &moving)
             if !batch.kind.isKnown, live == nil {
                 // The kind of a path without a definition is read from its first object, so two kinds cannot share a
                 // path.
@@ -116,6 +105,28 @@ struct ApplyPlan: Sendable {
         }
 
         addWarnings(for: batches)
+    }
+
+    /// Reads the stored record of an object; nil if the object is new.
+    ///
+    /// - Parameter moving: the keys of the misplaced objects that a manifest has already claimed.
+    private mutating func storedRecord(
+        of object: Unstructured, _ kind: ObjectKind, at key: String, misplaced: inout MisplacedObjects,
+        moving: inout Set<String>
+    ) async throws(ObjectStoreError) -> StorageClient.Record? {
+        var live = try await store.storage.get(key).record
+
+        // An object that was stored before its definition may have another key, from which it must move.
+        if kind.source == .defined {
+            for location in try await misplaced.find(kind, name: object.name, namespace: object.namespace)
+            where moving.insert(location.key).inserted {
+                guard let record = try await store.storage.get(location.key).record,
+                    record.object?.kind == object.kind
+                else { continue }
+                if let live { refuseMove(of: record, to: key, rival: live.key) } else { live = record }
+            }
+        }
+        return live
     }
 
     /// Adds one warning for each batch with a remark, instead of one for each of its objects.

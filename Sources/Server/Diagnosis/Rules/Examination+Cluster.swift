@@ -23,16 +23,7 @@ extension Examination {
             // If all members respond, some are recovering, and `checkRecovery` has reported that.
             if silent.isEmpty { return }
 
-            // A majority that does not respond may only be cut off. Forcing a new cluster would lose the writes it
-            // accepts.
-            let isMajoritySilent = silent.count(where: { !$0.isLearner }) >= needed
-            let advice: String =
-                isMajoritySilent
-                ? "This member may only be cut off, while the others accept writes. Check its network, and run "
-                    + "martletctl doctor on their hosts. Only if you have seen that they are lost, follow \"A majority "
-                    + "is lost\" in the manual."
-                : "Check the network first: the members that do not respond may run. If their data is lost, "
-                    + "\(adviceToContinue(without: silent))."
+            let advice = adviceForLostQuorum(silent: silent, needed: needed)
             return add(
                 .critical, .quorumLost, problem,
                 why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
@@ -92,6 +83,18 @@ extension Examination {
         " The k3s of \(member.title) responds, and its member does not. If that host was started from a disk image "
             + "from before it had peers, it serves a second cluster with old data: stop k3s there, and replace the "
             + "member."
+    }
+
+    private func adviceForLostQuorum(silent: [ObservedMember], needed: Int) -> String {
+        // A majority that does not respond may only be cut off.
+        // Forcing a new cluster would lose the writes it accepts.
+        let isMajoritySilent = silent.count(where: { !$0.isLearner }) >= needed
+        return isMajoritySilent
+            ? "This member may only be cut off, while the others accept writes. Check its network, and run "
+                + "martletctl doctor on their hosts. Only if you have seen that they are lost, follow \"A majority "
+                + "is lost\" in the manual."
+            : "Check the network first: the members that do not respond may run. If their data is lost, "
+                + "\(adviceToContinue(without: silent))."
     }
 
     private func adviceToContinue(without silent: [ObservedMember]) -> String {

@@ -11,6 +11,93 @@ import MartletWatch
 import NIOCore
 import Synchronization
 
+/// The components that the services of one event loop share. The value exists only while the loop is being built.
+private struct LoopParts {
+    let alarms: ActiveAlarms
+    let version: ClusterVersion
+    let headers: ResponseHeaders
+    let reads: LoopReads
+    let authorization: Authorization
+    let work: LongWork
+    let pinned: PinnedResponses
+    let requests: LoopRequests
+    let watches: LoopWatches
+    let leaderWaiters: LeaderWaiters
+    let leaderBound: LeaderBoundStreams
+    let sweeps: SweepWaiters
+    let membership: MembershipChanges
+    let leaderResponses: LeaderResponses
+    let leader: LeaderRequests
+
+    init(
+        _ context: MemberContext, inbox: LoopInbox, identities: RequestIdentities, random: PRNG, peers: PeerNetwork,
+        activity: LoopActivity?
+    ) {
+        let configuration = context.configuration
+        let stateMachine = context.stateMachine
+        let inboxes = context.inboxes
+        let store = stateMachine.store
+        let raft = context.status.raft
+
+        alarms = ActiveAlarms(stateMachine: stateMachine, disks: context.status.disks)
+        version = ClusterVersion(stateMachine: stateMachine)
+        let electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
+        headers = ResponseHeaders(identity: stateMachine.identity, raft: raft, store: store)
+        reads = LoopReads(store: store, pools: context.readers, inbox: inbox, failStop: context.failStop)
+        authorization = Authorization(
+            auth: stateMachine.auth, tokens: context.flags.tokens,
+            acceptsCertificates: configuration.clientCertificateAuth, applied: context.status.applied)
+        work = LongWork(eventLoop: inbox.eventLoop)
+        pinned = PinnedResponses()
+
+        requests = LoopRequests(
+            eventLoop: inbox.eventLoop, identities: identities,
+            limits: RequestLimits(
+                electionNanoseconds: electionNanoseconds, requestBytesMax: configuration.maxRequestBytes),
+            backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: context.status.writes.waitingBytes),
+            path: ReplicaPath(store: store, raft: raft, inboxes: inboxes, eventLoop: inbox.eventLoop), reads: reads,
+            authorization: authorization, slowReads: context.metrics.slowReadIndexes, logger: context.logger,
+            pinned: pinned, work: work, activity: activity)
+        watches = Self.makeWatches(context, inbox, work, reads, random)
+        leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
+        leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
+        sweeps = SweepWaiters(store: store, inboxes: inboxes)
+
+        membership = MembershipChanges(
+            requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,
+            raft: raft, peers: peers, metrics: context.metrics)
+        leaderResponses = LeaderResponses(
+            requests: requests, leases: LeaseResponses(lessor: stateMachine.lessor), membership: membership,
+            headers: headers, raft: raft, applied: context.status.applied)
+        leader = LeaderRequests(
+            eventLoop: inbox.eventLoop, own: stateMachine.identity.memberID, raft: raft, peers: peers,
+            answers: leaderResponses,
+            growth: GrowthGuard(configuration, stateMachine), timeout: requests.timeout)
+    }
+
+    private static func makeWatches(
+        _ context: MemberContext, _ inbox: LoopInbox, _ work: LongWork, _ reads: LoopReads, _ random: PRNG
+    ) -> LoopWatches {
+        let configuration = context.configuration
+        let status = context.status
+        var options = WatchConfiguration()
+        options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
+        options.fragmentBytesMax = configuration.maxRequestBytes + (512 << 10)
+
+        let store = context.stateMachine.store
+        let identity = context.stateMachine.identity
+        let raft = status.raft
+        return LoopWatches(
+            inbox: inbox, work: work, store: store, reads: reads, configuration: options, applied: status.applied,
+            random: random
+        ) {
+            WatchIdentity(
+                clusterID: identity.clusterID, memberID: identity.memberID.rawValue,
+                raftTerm: raft.term.load(ordering: .relaxed))
+        }
+    }
+}
+
 /// The services of one event loop.
 struct LoopServices {
     let kv: KVService
@@ -22,6 +109,58 @@ struct LoopServices {
     let health: HealthService
     let snapshot: SnapshotService
     let auth: AuthService
+
+    fileprivate init(_ context: MemberContext, inbox: LoopInbox, parts: LoopParts) {
+        let configuration = context.configuration
+        let stateMachine = context.stateMachine
+        let inboxes = context.inboxes
+        let metrics = context.metrics
+        let logger = context.logger
+        let raft = context.status.raft
+        let applied = context.status.applied
+        let version = parts.version
+        let headers = parts.headers
+        let authorization = parts.authorization
+        let requests = parts.requests
+
+        let admission = WriteAdmission(
+            requests: requests, member: stateMachine.identity.memberID,
+            quota: SpaceQuota(bytes: configuration.quotaBytes), status: context.status,
+            refusals: metrics.proposalsFailed, logger: logger)
+        let transactions = ReadOnlyTransactions(
+            stateMachine: stateMachine, authorization: authorization, applied: applied, headers: headers,
+            reads: parts.reads, pinned: parts.pinned, work: parts.work)
+
+        kv = KVService(
+            requests: requests, admission: admission, sweeps: parts.sweeps, authorization: authorization,
+            reads: parts.reads, transactions: transactions, headers: headers, raft: raft, applied: applied,
+            ranges: metrics.rangeTotal, transactionOperationsMax: configuration.maxTxnOperations, pinned: parts.pinned,
+            durations: metrics.calls.of(loop: inboxes.loops.firstIndex { $0 === inbox } ?? 0))
+        lease = LeaseService(
+            requests: requests, leader: parts.leader, admission: admission,
+            permissions: LeasePermissions(
+                authorization: authorization, requests: requests, lessor: stateMachine.lessor), headers: headers)
+        cluster = ClusterService(
+            requests: requests, leader: parts.leader, leaderWaiters: parts.leaderWaiters, headers: headers,
+            stateMachine: stateMachine, raft: raft, replica: inboxes.replica, membership: parts.membership,
+            addsByTokenOnly: configuration.pki != nil)
+        watch = WatchService(watches: parts.watches, authorization: authorization)
+
+        maintenance = MaintenanceService(
+            requests: requests, headers: headers, store: stateMachine.store, raft: raft, applied: applied,
+            disks: context.status.disks, alarms: parts.alarms, version: version, inboxes: inboxes, metrics: metrics,
+            quotaBytes: configuration.quotaBytes)
+        downgrade = DowngradeService(requests: requests, headers: headers, version: version, logger: logger)
+        health = HealthService(
+            inboxes: inboxes, applied: applied, disks: context.status.disks,
+            pausesForDefragment: configuration.featureGates[.stopServiceOnDefragment])
+        snapshot = SnapshotService(
+            store: stateMachine.store, identity: stateMachine.identity, inboxes: inboxes,
+            durations: metrics.snapshotDuration, version: version, logger: logger)
+        auth = AuthService(
+            requests: requests, authorization: authorization, tokens: context.flags.tokens,
+            passwords: PasswordHasher(cost: configuration.bcryptCost), headers: headers)
+    }
 }
 
 /// One event loop that serves clients. It creates the loop's services, passes them the contents of the loop's inbox,
@@ -48,7 +187,7 @@ final class ClientLoop {
     private let leaderWaiters: LeaderWaiters
     private let leaderBound: LeaderBoundStreams
     private let sweeps: SweepWaiters
-    let pinned = PinnedResponses()
+    let pinned: PinnedResponses
     private let store: Store
     /// Calls `tick`, and keeps the loop's services alive until `stop`.
     private var timer: Scheduled<Void>?
@@ -64,135 +203,47 @@ final class ClientLoop {
     ) {
         let configuration = context.configuration
         let stateMachine = context.stateMachine
-        let inboxes = context.inboxes
-        let status = context.status
-        let metrics = context.metrics
-        let tokens = context.flags.tokens
-        let logger = context.logger
-        let failStop = context.failStop
-        let store = stateMachine.store
-        let identity = stateMachine.identity
-        let raft = status.raft
-        let applied = status.applied
-        let disks = status.disks
-
-        let alarms = ActiveAlarms(stateMachine: stateMachine, disks: disks)
-        let version = ClusterVersion(stateMachine: stateMachine)
-        let electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
-        let headers = ResponseHeaders(identity: identity, raft: raft, store: store)
-        let reads = LoopReads(store: store, pools: context.readers, inbox: inbox, failStop: failStop)
-        let authorization = Authorization(
-            auth: stateMachine.auth, tokens: tokens, acceptsCertificates: configuration.clientCertificateAuth,
-            applied: applied)
-        let work = LongWork(eventLoop: inbox.eventLoop)
+        let applied = context.status.applied
 
         self.inbox = inbox
-        self.reads = reads
-        self.store = store
         self.activity = activity
+        store = stateMachine.store
         tickInterval = .milliseconds(Int64(min(max(configuration.watchProgressNotifySeconds * 100, 20), 500)))
 
-        requests = LoopRequests(
-            eventLoop: inbox.eventLoop, identities: identities,
-            limits: RequestLimits(
-                electionNanoseconds: electionNanoseconds, requestBytesMax: configuration.maxRequestBytes),
-            backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
-            path: ReplicaPath(store: store, raft: raft, inboxes: inboxes, eventLoop: inbox.eventLoop), reads: reads,
-            authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger,
-            pinned: pinned, work: work, activity: activity)
-        watches = Self.makeWatches(context, inbox, work, reads, random)
-        leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
-        leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
-        sweeps = SweepWaiters(store: store, inboxes: inboxes)
+        let parts = LoopParts(
+            context, inbox: inbox, identities: identities, random: random, peers: peers, activity: activity)
+        requests = parts.requests
+        leaderResponses = parts.leaderResponses
+        watches = parts.watches
+        reads = parts.reads
+        leaderWaiters = parts.leaderWaiters
+        leaderBound = parts.leaderBound
+        sweeps = parts.sweeps
+        pinned = parts.pinned
 
-        let membership = MembershipChanges(
-            requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,
-            raft: raft, peers: peers, metrics: metrics)
-        leaderResponses = LeaderResponses(
-            requests: requests, leases: LeaseResponses(lessor: stateMachine.lessor), membership: membership,
-            headers: headers, raft: raft, applied: applied)
-        let leader = LeaderRequests(
-            eventLoop: inbox.eventLoop, own: identity.memberID, raft: raft, peers: peers, answers: leaderResponses,
-            growth: GrowthGuard(configuration, stateMachine), timeout: requests.timeout)
-
-        issuing = configuration.pki.map { IssuingEndpoints(pki: $0, stateMachine: stateMachine, logger: logger) }
-        joins = configuration.pki.map { [requests] in
+        issuing = configuration.pki.map {
+            IssuingEndpoints(pki: $0, stateMachine: stateMachine, logger: context.logger)
+        }
+        joins = configuration.pki.map {
             JoinService(
-                eventLoop: inbox.eventLoop, pki: $0, settings: FollowedSettings(configuration), requests: requests,
-                leader: leader, membership: membership, peers: peers, logger: logger)
+                eventLoop: inbox.eventLoop, pki: $0, settings: FollowedSettings(configuration),
+                requests: parts.requests, leader: parts.leader, membership: parts.membership, peers: peers,
+                logger: context.logger)
         }
 
-        let admission = WriteAdmission(
-            requests: requests, member: identity.memberID, quota: SpaceQuota(bytes: configuration.quotaBytes),
-            status: status, refusals: metrics.proposalsFailed, logger: logger)
-        let transactions = ReadOnlyTransactions(
-            stateMachine: stateMachine, authorization: authorization, applied: applied, headers: headers, reads: reads,
-            pinned: pinned, work: work)
-        services = LoopServices(
-            kv: KVService(
-                requests: requests, admission: admission, sweeps: sweeps, authorization: authorization, reads: reads,
-                transactions: transactions,
-                headers: headers, raft: raft, applied: applied, ranges: metrics.rangeTotal,
-                transactionOperationsMax: configuration.maxTxnOperations, pinned: pinned,
-                durations: metrics.calls.of(loop: inboxes.loops.firstIndex { $0 === inbox } ?? 0)),
-            lease: LeaseService(
-                requests: requests, leader: leader, admission: admission,
-                permissions: LeasePermissions(
-                    authorization: authorization, requests: requests, lessor: stateMachine.lessor),
-                headers: headers),
-            cluster: ClusterService(
-                requests: requests, leader: leader, leaderWaiters: leaderWaiters, headers: headers,
-                stateMachine: stateMachine, raft: raft, replica: inboxes.replica, membership: membership,
-                addsByTokenOnly: configuration.pki != nil),
-            watch: WatchService(watches: watches, authorization: authorization),
-            maintenance: MaintenanceService(
-                requests: requests, headers: headers, store: store, raft: raft, applied: applied, disks: disks,
-                alarms: alarms, version: version, inboxes: inboxes, metrics: metrics,
-                quotaBytes: configuration.quotaBytes),
-            downgrade: DowngradeService(requests: requests, headers: headers, version: version, logger: logger),
-            health: HealthService(
-                inboxes: inboxes, applied: applied, disks: disks,
-                pausesForDefragment: configuration.featureGates[.stopServiceOnDefragment]),
-            snapshot: SnapshotService(
-                store: store, identity: identity, inboxes: inboxes, durations: metrics.snapshotDuration,
-                version: version, logger: logger),
-            auth: AuthService(
-                requests: requests, authorization: authorization, tokens: tokens,
-                passwords: PasswordHasher(cost: configuration.bcryptCost), headers: headers))
-
+        services = LoopServices(context, inbox: inbox, parts: parts)
         dispatcher = LoopDispatcher(
-            services: services, authorization: authorization, requests: requests, leaderBound: leaderBound, raft: raft,
-            applied: applied, activity: activity)
+            services: services, authorization: parts.authorization, requests: requests, leaderBound: leaderBound,
+            raft: context.status.raft, applied: applied, activity: activity)
         consoleKeys = ConsoleEndpoints.KeyAccess(
-            store: store, reads: reads, authorization: authorization, applied: applied, dispatcher: dispatcher)
+            store: store, reads: reads, authorization: parts.authorization, applied: applied, dispatcher: dispatcher)
         endpoints = HTTPEndpoints(
-            requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
-            clusterVersion: version, metrics: metrics, collector: collector)
+            requests: requests, member: stateMachine.identity.memberID, raft: context.status.raft, applied: applied,
+            disks: context.status.disks, alarms: parts.alarms, clusterVersion: parts.version, metrics: context.metrics,
+            collector: collector)
 
         inbox.whenFilled { [unowned self] in receive() }
         scheduleTick()
-    }
-
-    private static func makeWatches(
-        _ context: MemberContext, _ inbox: LoopInbox, _ work: LongWork, _ reads: LoopReads, _ random: PRNG
-    ) -> LoopWatches {
-        let configuration = context.configuration
-        let status = context.status
-        var options = WatchConfiguration()
-        options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
-        options.fragmentBytesMax = configuration.maxRequestBytes + (512 << 10)
-
-        let store = context.stateMachine.store
-        let identity = context.stateMachine.identity
-        let raft = status.raft
-        return LoopWatches(
-            inbox: inbox, work: work, store: store, reads: reads, configuration: options, applied: status.applied,
-            random: random
-        ) {
-            WatchIdentity(
-                clusterID: identity.clusterID, memberID: identity.memberID.rawValue,
-                raftTerm: raft.term.load(ordering: .relaxed))
-        }
     }
 
     private func receive() {

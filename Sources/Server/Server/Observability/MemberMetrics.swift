@@ -20,30 +20,7 @@ struct MemberMetrics: MetricsSection {
     let featureGates: FeatureGates
 
     func add(to page: inout MetricsPage) {
-        let leader = raft.leader.load(ordering: .relaxed)
-        let appliedIndex = Int(applied.appliedIndex.load(ordering: .relaxed))
-        let committed = Int(raft.commitIndex.load(ordering: .relaxed))
-
-        page.gauge(
-            "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", leader == 0 ? 0 : 1)
-        page.gauge(
-            "etcd_server_is_leader", "Whether or not this member is a leader.", leader == member.rawValue ? 1 : 0)
-        page.gauge(
-            "etcd_server_is_learner", "Whether or not this member is a learner.",
-            applied.isLearner.load(ordering: .relaxed) ? 1 : 0)
-        page.gauge(
-            "martlet_log_recovering", "Whether this member has lost its log and does not vote yet.",
-            raft.isRecovering.load(ordering: .relaxed) ? 1 : 0)
-        page.addRepair(receivedBytes: nil)
-        page.gauge("martlet_raft_quiescent", "Always 0: a cluster never pauses its heartbeats.", 0)
-
-        page.counter("etcd_server_leader_changes_seen_total", "Leader changes seen.", metrics.leaderChanges.current)
-        page.gauge("etcd_server_proposals_committed_total", "Consensus proposals committed.", committed)
-        page.gauge("etcd_server_proposals_applied_total", "Consensus proposals applied.", appliedIndex)
-        page.gauge(
-            "etcd_server_proposals_pending", "Entries in the log that are not applied yet.",
-            max(0, Int(raft.lastIndex.load(ordering: .relaxed)) - appliedIndex))
-        page.counter("etcd_server_proposals_failed_total", "Failed proposals seen.", metrics.proposalsFailed.current)
+        addRaftState(to: &page)
         page.gauge(
             "etcd_server_quota_backend_bytes", "Quota on live bytes.", Double(max(0, quotaBytes)))
 
@@ -58,16 +35,7 @@ struct MemberMetrics: MetricsSection {
         page.counter("etcd_server_health_success", "Successful health checks.", metrics.healthSuccess.current)
         page.counter("etcd_server_health_failures", "Failed health checks.", metrics.healthFailures.current)
 
-        page.histogram("etcd_disk_wal_fsync_duration_seconds", "Latencies of syncs of the log.", metrics.walFsync)
-        page.histogram("etcd_disk_wal_write_duration_seconds", "Latencies of writes to the log.", metrics.walWrite)
-        page.gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", metrics.walWriteBytes.current)
-        page.histogram(
-            "etcd_disk_backend_commit_duration_seconds", "Latencies of commits of the store.", metrics.backendCommit)
-        page.histogram(
-            "etcd_server_apply_duration_seconds", "Durations of applying one batch of entries.", metrics.applyDuration)
-        page.counter(
-            "etcd_server_slow_apply_total", "Batches of entries that took too long to apply.",
-            metrics.slowApplies.current)
+        addWritePath(to: &page)
 
         page.counter(
             "etcd_server_read_indexes_failed_total", "Failed read indexes seen.", metrics.readIndexesFailed.current)
@@ -96,6 +64,46 @@ struct MemberMetrics: MetricsSection {
 
         addLeases(to: &page)
         metrics.calls.add(to: &page)
+    }
+
+    private func addRaftState(to page: inout MetricsPage) {
+        let leader = raft.leader.load(ordering: .relaxed)
+        let appliedIndex = Int(applied.appliedIndex.load(ordering: .relaxed))
+        let committed = Int(raft.commitIndex.load(ordering: .relaxed))
+
+        page.gauge(
+            "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", leader == 0 ? 0 : 1)
+        page.gauge(
+            "etcd_server_is_leader", "Whether or not this member is a leader.", leader == member.rawValue ? 1 : 0)
+        page.gauge(
+            "etcd_server_is_learner", "Whether or not this member is a learner.",
+            applied.isLearner.load(ordering: .relaxed) ? 1 : 0)
+        page.gauge(
+            "martlet_log_recovering", "Whether this member has lost its log and does not vote yet.",
+            raft.isRecovering.load(ordering: .relaxed) ? 1 : 0)
+        page.addRepair(receivedBytes: nil)
+        page.gauge("martlet_raft_quiescent", "Always 0: a cluster never pauses its heartbeats.", 0)
+
+        page.counter("etcd_server_leader_changes_seen_total", "Leader changes seen.", metrics.leaderChanges.current)
+        page.gauge("etcd_server_proposals_committed_total", "Consensus proposals committed.", committed)
+        page.gauge("etcd_server_proposals_applied_total", "Consensus proposals applied.", appliedIndex)
+        page.gauge(
+            "etcd_server_proposals_pending", "Entries in the log that are not applied yet.",
+            max(0, Int(raft.lastIndex.load(ordering: .relaxed)) - appliedIndex))
+        page.counter("etcd_server_proposals_failed_total", "Failed proposals seen.", metrics.proposalsFailed.current)
+    }
+
+    private func addWritePath(to page: inout MetricsPage) {
+        page.histogram("etcd_disk_wal_fsync_duration_seconds", "Latencies of syncs of the log.", metrics.walFsync)
+        page.histogram("etcd_disk_wal_write_duration_seconds", "Latencies of writes to the log.", metrics.walWrite)
+        page.gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", metrics.walWriteBytes.current)
+        page.histogram(
+            "etcd_disk_backend_commit_duration_seconds", "Latencies of commits of the store.", metrics.backendCommit)
+        page.histogram(
+            "etcd_server_apply_duration_seconds", "Durations of applying one batch of entries.", metrics.applyDuration)
+        page.counter(
+            "etcd_server_slow_apply_total", "Batches of entries that took too long to apply.",
+            metrics.slowApplies.current)
     }
 
     private func addVersions(to page: inout MetricsPage) {
