@@ -36,7 +36,7 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
     @Flag(name: .customLong("insecure-skip-tls-verify"), help: "Do not verify the server's certificate.")
     var insecureSkipTLSVerify = false
 
-    @Option(help: "Connections.")
+    @Option(help: "Number of connections to all endpoints together.")
     var conns = 10
 
     @Option(help: "Calls in flight on each connection.")

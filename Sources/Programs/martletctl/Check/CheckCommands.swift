@@ -14,10 +14,12 @@ struct CheckOptions: ParsableArguments {
     @Argument(help: .hidden)
     var words: [String] = []
 
-    @Option(help: "The size of the load: s, m, l or xl.", completion: .list(["s", "m", "l", "xl"]))
+    @Option(
+        help: "The size of the load: s, m, l or xl, for 50, 200, 500 or 1,000 clients.",
+        completion: .list(["s", "m", "l", "xl"]))
     var load = "s"
 
-    @Flag(help: "Compact the whole history of the cluster afterwards.")
+    @Flag(help: "Afterwards, compact the history of all keys, including those of other clients.")
     var autoCompact = false
 
     @Flag(help: "Defragment the endpoints afterwards.")

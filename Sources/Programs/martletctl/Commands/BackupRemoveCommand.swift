@@ -14,7 +14,7 @@ struct BackupRemoveCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("A directory, or s3://BUCKET/PREFIX.", valueName: "location"))
     var address: String
 
-    @Flag(help: "Remove the files.")
+    @Flag(help: "Remove the files; without this flag, nothing is removed.")
     var yes = false
 
     @OptionGroup var options: LocationOptions

@@ -12,7 +12,7 @@ struct GetArguments: ParsableArguments {
     )
     var words: [String] = []
 
-    @Option(help: "Linearizable (l) or serializable (s).")
+    @Option(help: "Linearizable (l), or serializable (s), which needs no quorum but may return stale data.")
     var consistency = "l"
 
     @Option(help: "Order of the results: ASCEND or DESCEND.")
@@ -109,7 +109,7 @@ struct PutArguments: ParsableArguments {
             valueName: "key"))
     var words: [String] = []
 
-    @Option(help: "The lease to attach, in hexadecimal.")
+    @Option(help: "The ID of the lease to attach, in hexadecimal; 0 for none.")
     var lease = "0"
 
     @Flag(help: "Return the previous key-value pair.")

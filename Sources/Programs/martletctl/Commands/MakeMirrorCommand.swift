@@ -19,16 +19,16 @@ struct MakeMirrorCommand: AsyncParsableCommand {
     @Option(help: "Copy only keys with this prefix.")
     var prefix = ""
 
-    @Option(help: "Copy only the changes from this revision on.")
+    @Option(help: "Copy only the changes from this revision on. With 0 or 1, copy the existing keys first.")
     var rev: Int64 = 0
 
     @Option(help: "Limit of operations in one transaction at the destination.")
     var maxTxnOps = 128
 
-    @Option(help: "Replace the prefix by this one.")
+    @Option(help: "Replace --prefix with this prefix in the destination's keys.")
     var destPrefix = ""
 
-    @Flag(help: "Remove the prefix.")
+    @Flag(help: "Remove --prefix from the destination's keys.")
     var noDestPrefix = false
 
     @Option(help: "Like --cert, for the destination.", completion: .file())

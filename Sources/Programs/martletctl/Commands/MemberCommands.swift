@@ -22,7 +22,7 @@ struct MemberListCommand: AsyncParsableCommand {
     @Argument(help: .hidden)
     var words: [String] = []
 
-    @Option(help: "Linearizable (l) or serializable (s).")
+    @Option(help: "Linearizable (l), or serializable (s), which needs no quorum but may return stale data.")
     var consistency = "l"
 
     @OptionGroup var global: GlobalOptions

@@ -96,9 +96,9 @@ struct RoleGrantPermissionCommand: AsyncParsableCommand {
         usage: "martletctl role grant-permission ROLE read|write|readwrite KEY [END] [<options>]")
 
     @Argument var words: [String] = []
-    @Flag(help: "The keys with this prefix.")
+    @Flag(help: "Apply to all keys that begin with the given key.")
     var prefix = false
-    @Flag(help: "The keys from this one on.")
+    @Flag(help: "Apply to the given key and all keys after it.")
     var fromKey = false
     @OptionGroup var global: GlobalOptions
 
@@ -133,9 +133,9 @@ struct RoleRevokePermissionCommand: AsyncParsableCommand {
         usage: "martletctl role revoke-permission ROLE KEY [END] [<options>]")
 
     @Argument var words: [String] = []
-    @Flag(help: "The keys with this prefix.")
+    @Flag(help: "Apply to all keys that begin with the given key.")
     var prefix = false
-    @Flag(help: "The keys from this one on.")
+    @Flag(help: "Apply to the given key and all keys after it.")
     var fromKey = false
     @OptionGroup var global: GlobalOptions
 

@@ -27,7 +27,7 @@ struct SnapshotConvertCommand: ParsableCommand {
     @Option(help: "The format to write; by default, the one that the snapshot does not have.")
     var format: SnapshotFormatName?
 
-    @Flag(help: "Ignore snapshot integrity hash value.")
+    @Flag(help: "Do not check the snapshot's hash.")
     var skipHashCheck = false
 
     @OptionGroup var global: GlobalOptions

@@ -80,7 +80,9 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(help: "How much to increase the latest revision after restore; \(Self.revisionBump) by default.")
     var bumpRevision: UInt64?
 
-    @Flag(inversion: .prefixedNo, help: "Mark everything before the latest revision after restore as compacted.")
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Mark all revisions before the latest as compacted. This is the default unless --bump-revision is 0.")
     var markCompacted: Bool?
 
     @Option(help: "From a backup location, restore the state right after this revision.")

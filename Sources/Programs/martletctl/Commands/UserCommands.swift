@@ -18,9 +18,11 @@ struct UserAddCommand: AsyncParsableCommand {
         usage: "martletctl user add NAME[:PASSWORD] [<options>]")
 
     @Argument var words: [String] = []
-    @Flag(inversion: .prefixedNo, help: "Ask for the password on the terminal, twice.")
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Ask for the password on the terminal, twice. Otherwise read it from standard input.")
     var interactive = true
-    @Option(help: "The password.")
+    @Option(help: "The new user's password, instead of a prompt.")
     var newUserPassword = ""
     @Flag(help: "Add a user without a password, who authenticates only with a certificate.")
     var noPassword = false
@@ -127,7 +129,9 @@ struct UserPasswordCommand: AsyncParsableCommand {
         usage: "martletctl user passwd NAME [<options>]")
 
     @Argument var words: [String] = []
-    @Flag(inversion: .prefixedNo, help: "Ask for the password on the terminal, twice.")
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Ask for the password on the terminal, twice. Otherwise read it from standard input.")
     var interactive = true
     @OptionGroup var global: GlobalOptions
 

@@ -74,7 +74,7 @@ struct PruningOptions: ParsableArguments {
         help: "With --prune: the labels of the objects to delete, in all namespaces unless -n is given.")
     var selector: String?
 
-    @Flag(help: "With --prune: prune even if no manifest matches --selector, or another namespace has namesakes.")
+    @Flag(help: "With --prune: prune even if no manifest matches --selector, or another namespace has the same names.")
     var forcePrune = false
 
     init() {}

@@ -21,7 +21,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
     @OptionGroup var bypass: BypassOptions
     @OptionGroup var global: GlobalOptions
 
-    @Option(name: [.customShort("l"), .long], help: "All objects of the kind with these labels.")
+    @Option(name: [.customShort("l"), .long], help: "Delete all objects of the kind with these labels.")
     var selector: String?
 
     @Flag(help: "Succeed if an object does not exist.")

@@ -43,7 +43,7 @@ struct ResourceGetCommand: AsyncParsableCommand {
     @Option(help: "With --watch: print the changes from this revision on, without listing first.")
     var rev: Int64?
 
-    @Option(help: "Objects in one page of the list.")
+    @Option(help: "The number of objects to read with each request. It does not limit the list.")
     var chunkSize = 500
 
     func run() async throws {

@@ -7,10 +7,10 @@ struct UsageOptions: ParsableArguments {
     @Flag(help: "With etcd, read all values for exact sizes, instead of a sample of each resource.")
     var exact = false
 
-    @Option(help: "Time for counting writes; 0 to skip it.")
+    @Option(help: "Time for measuring WRITES/S, and between two tables of top. With du, 0 skips the measurement.")
     var interval = GoDuration.seconds(1)
 
-    @Option(help: "Order by: bytes, keys, writes or name.")
+    @Option(help: "Order by: bytes (including history), keys, writes (per second) or name.")
     var sort = UsageOrder.bytes
 }
 
@@ -45,7 +45,7 @@ struct ResourceTopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "top", abstract: "Show keys, bytes and writes by resource, and keep the table up to date")
 
-    @Flag(help: "Required: show keys, bytes and writes by resource.")
+    @Flag(help: "Required, as in `martletctl top --keys`, which shows the same table.")
     var keys = false
 
     @Option(help: "Number of tables to print; 0 for no limit.")

@@ -33,7 +33,7 @@ struct UndeleteCommand: AsyncParsableCommand {
             "Bring back all of the deletion with this number, which `deleted` shows.", valueName: "number"))
     var deletion: Int64?
 
-    @Option(help: "Bring back the keys that begin with this.")
+    @Option(help: "Bring back the keys that begin with this prefix.")
     var prefix: String?
 
     @Option(help: ArgumentHelp("Bring back the object or value with this key.", valueName: "key"))

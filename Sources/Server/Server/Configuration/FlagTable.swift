@@ -165,7 +165,9 @@ enum FlagTable {
             let count = try Flag.integer(text, 0...Int(Int32.max))
             configuration.compactionStepKeys = count > 0 ? count : ServerConfiguration().compactionStepKeys
         },
-        .duration("compaction-sleep-interval", "pause between two such steps", default: "0s", \.compactionPauseSeconds),
+        .duration(
+            "compaction-sleep-interval", "pause between two steps of removing compacted history", default: "0s",
+            \.compactionPauseSeconds),
     ]
 
     private static let clientTLS: [Flag] = [
@@ -236,7 +238,9 @@ enum FlagTable {
         .text(
             "peer-client-cert-file", "FILE", "a separate certificate for connections to peers",
             \.peerTLS.clientCertificateFile),
-        .text("peer-client-key-file", "FILE", "key of that certificate", \.peerTLS.clientKeyFile),
+        .text(
+            "peer-client-key-file", "FILE", "key of the certificate in --peer-client-cert-file", \.peerTLS.clientKeyFile
+        ),
         .text(
             "peer-trusted-ca-file", "FILE", "CA of peer certificates; with it, every peer needs a certificate",
             \.peerTLS.trustedCAFile),
