@@ -26,6 +26,8 @@ spec:
   privateKey:
     algorithm: ECDSA
     size: 256
+    # A renewal with a new key would replace the CA.
+    rotationPolicy: Never
   issuerRef:
     name: martlet-self-signed
     kind: Issuer

@@ -74,6 +74,8 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        # Otherwise the kubelet opens the data files to the group at every start.
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       affinity:
@@ -156,6 +158,8 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
+          # IPC_LOCK has no effect without root. The server locks its code in memory if the unit of the node's container
+          # runtime has LimitMEMLOCK=256M.
           capabilities:
             drop: [ALL]
         volumeMounts:
