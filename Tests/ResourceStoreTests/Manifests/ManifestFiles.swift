@@ -9,13 +9,14 @@ enum ManifestFiles {
     static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "../../../manifests").standardizedFileURL.path
 
-    /// The paths of all files, relative to the folder.
+    /// The paths of all files, relative to the folder. The chart is left out, because only Helm can read its templates.
+    /// `Tests/Installation/test_chart.py` checks it.
     static func all() throws -> [String] {
         let names = FileManager.default.enumerator(atPath: root)?.compactMap { $0 as? String } ?? []
         let files = names.filter { name in
             var isFolder: ObjCBool = false
             let exists = FileManager.default.fileExists(atPath: root + "/" + name, isDirectory: &isFolder)
-            return exists && !isFolder.boolValue
+            return exists && !isFolder.boolValue && !name.hasPrefix("deploy/helm/")
         }
         if files.count < 15 { throw TestFailure("the manifests are not at \(root)") }
         return files.sorted()
