@@ -260,7 +260,7 @@ test-operation:
 
 # The tests that use the stand-in for k3s, with a real program in its place.
 .PHONY: test-k3s
-test-k3s: package
+test-k3s: package image
 	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
 	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_beliefs

@@ -9,12 +9,12 @@ READY = "ready to serve client requests"
 
 class Manuals(Case):
     def test_every_section_with_commands_has_a_test(self):
-        tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
+        tests = "".join(path.read_text() for path in Path(__file__).parent.glob("*.py"))
         names = ["backups", "certificates", "full-store", "k3s-upgrade", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
         guides += ["docs/reference/backups-by-hand.md"]
-        guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "install", "statefulset"]]
+        guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "helm", "install", "statefulset"]]
         untested = [(path, heading) for path in ["README.md", "docs/reference/objects.md", *guides]
                     for heading, commands in sections(path).items()
                     if commands and f'blocks("{path}", "{heading}")' not in tests]
