@@ -270,6 +270,8 @@ test-k3s: package image
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_copy_dead_server
 	@./scripts/dependencies containerd
 	K3S=$(abspath $(K3S)) CONTAINERD=1 ./scripts/test-installation -k test_two_servers
+	@./scripts/conda-install .build/minio minio-server
+	K3S=$(abspath $(K3S)) ./scripts/test-installation --pattern pods_chart.py
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
 .PHONY: test-link
@@ -321,6 +323,14 @@ bench-program: libraries $(LINK)/replacements.o
 bench-kubernetes: reference build
 	@./scripts/dependencies openssl python3 iproute2 e2fsprogs strace
 	./benchmarks/bench-kubernetes --martlet $(RELEASE)/martlet --etcd $(ETCD) $(if $(KINE),--kine $(KINE))
+
+# How long a Service fails after the loss of the server with the controllers, for both sets of timers. It needs root.
+.PHONY: bench-failover
+bench-failover: package image
+	@test -x "$(K3S)" || { echo "name a k3s binary: make bench-failover K3S=PATH"; exit 2; }
+	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
+	K3S=$(abspath $(K3S)) ./scripts/test-installation --pattern bench_service_failover.py -k test_patient
+	K3S=$(abspath $(K3S)) ./scripts/test-installation --pattern bench_service_failover.py -k test_kubernetes
 
 bench: reference shipped
 	$(BENCH) compare $(BENCHED) --samples manifests/samples
