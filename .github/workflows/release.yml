@@ -24,6 +24,8 @@ jobs:
       - run: make release
         env:
           TAG: ${{ github.ref_name }}
+          # install.sh downloads from the release that the job "publish" creates.
+          DOWNLOAD_URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
       - uses: actions/upload-artifact@v4
         with:
           name: download
