@@ -397,6 +397,7 @@ soak: server-downloads downloads shipped sanitize
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
 	@$(MAKE) --no-print-directory package
 	./scripts/test-installation -k test_embedded_etcd -k test_k3s_upgrade
+	./scripts/test-installation --pattern test_installer.py
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete

@@ -1,4 +1,4 @@
-"""Clean Debian 12 machines without Swift. systemd-nspawn boots them on one private network."""
+"""Clean Debian machines without Swift. systemd-nspawn boots them on one private network."""
 import os
 import signal
 import uuid
@@ -17,7 +17,7 @@ def address(name):
 class Host:
     """A booted machine with the package's file in /root. It ends with the test case."""
 
-    def __init__(self, case, name, options=""):
+    def __init__(self, case, name, options="", system="debian"):
         self.name = name
         # More arguments for systemd-nspawn.
         self.options = options
@@ -27,7 +27,7 @@ class Host:
         self.profile = ""
         run(f"""
             mkdir {self.root}
-            tar -C {self.root} --numeric-owner -xf {CACHE}/debian.tar
+            tar -C {self.root} --numeric-owner -xf {CACHE}/{system}.tar
             cp {PACKAGES}/martlet_*.deb {self.home}
             echo {name} >{self.root}/etc/hostname
             ip netns add {name}

@@ -88,8 +88,9 @@ def fill_etcd(server: str) -> str:
 class K3sHost(Host):
     """A machine with the package, and with the folder `nas` at /mnt/nas."""
 
-    def __init__(self, case: Case, name: str, nas: Path, before_package: str = "", options: str = "") -> None:
-        super().__init__(case, name, options=f"--bind {nas}:/mnt/nas {options}")
+    def __init__(self, case: Case, name: str, nas: Path, before_package: str = "", options: str = "",
+                 system: str = "debian") -> None:
+        super().__init__(case, name, options=f"--bind {nas}:/mnt/nas {options}", system=system)
         self.case = case
         self.profile = "export HOME=/root"
         sqlite = shutil.which("sqlite3")

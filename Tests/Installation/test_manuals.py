@@ -36,11 +36,11 @@ class Manuals(Case):
         # last_readme.py runs the first.
         self.assertEqual([line.split("#")[0].strip() for line in make.splitlines()], ["make run", "make test"])
         [install] = blocks("README.md", "Put it under k3s")
-        # The tests of these guides run the same commands.
-        guides = blocks("docs/getting-started/install.md", "") + blocks("docs/getting-started/k3s.md", "Set it up")
-        guides += blocks("docs/reference/by-hand.md", "One member")
-        guides += blocks("docs/reference/by-hand.md", "With the socket")
-        self.assertLessEqual(set(install.splitlines()), set("".join(guides).splitlines()))
+        # The tests of these guides run the script, and `setup` with the same flags.
+        [script] = blocks("docs/getting-started/install.md", "")
+        self.assertTrue(install.startswith(script.strip()), install)
+        guide = blocks("docs/getting-started/k3s.md", "Set it up")
+        self.assertIn(install.replace("sh install.sh", "martletctl"), "".join(guide))
         [check] = blocks("README.md", "Check any endpoint")
         guide = blocks("conformance/README.md", "Install it") + blocks("conformance/README.md", "Run it")
         shown = [line.replace(".build/packages/conformance/", "") for line in check.splitlines()]

@@ -42,6 +42,7 @@ class Files(Case):
         run(f"tar -C {host.home} --strip-components 1 -xf {PACKAGES}/*.tar.gz")
         self.assertEqual((host.home / "README.md").read_text(), (ROOT / "packaging/tarball-readme.md").read_text())
         [install] = blocks("packaging/tarball-readme.md", "Install")
+        host.profile = "PATH=/usr/local/bin:$PATH"
         host.run("rm -f /usr/lib/*/lib{lmdb,nghttp2,yaml}*\n" + install)
         self.assertEqual(host.run("martletctl get --print-value-only /hello"), "world")
 

@@ -297,9 +297,8 @@ class OneHost(HostCase):
         host.run(f"test -s {refusal.split()[-1].partition('#')[0]}")
         host.run(f"rm {K3S_SETTINGS}/old.yaml")
         self.assertIn("Mount the backups' disk", self.refused(host, "martletctl setup --backup-to /mnt/usb/martlet"))
-        [install] = blocks("docs/getting-started/install.md", "")
         # The manual has its reader export this variable, and `setup` has a flag --key of its own.
-        setup = "echo y | ETCDCTL_KEY=/var/lib/martlet/pki/client.key " + install.splitlines()[-1]
+        setup = "echo y | ETCDCTL_KEY=/var/lib/martlet/pki/client.key martletctl setup"
         self.assertIn("are lost if it fails", self.command(host, setup))
         host.run("! grep -E '^ETCD_(CLUSTER_INIT|LISTEN)' /etc/default/martlet")
         self.assertLessEqual(adopted, host.objects())
