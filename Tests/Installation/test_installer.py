@@ -266,6 +266,13 @@ class Debian12(HostCase):
         host = K3sHost(self, NAMES[0], nas, options=WITH_RELEASE, system=self.system)
         host.profile = LOGIN
         host.run("apt-get purge -y martlet")
+
+        # The stand-in's sqlite3 needs the library that was copied with it, and Debian 13 has another.
+        host.run("""
+            mv /usr/bin/sqlite3 /usr/lib
+            printf '#!/bin/sh\\nLD_LIBRARY_PATH=/usr/lib exec /usr/lib/sqlite3 "$@"' >/usr/bin/sqlite3
+            chmod +x /usr/bin/sqlite3
+        """)
         host.install_k3s()
         objects = host.objects()
         host.run(READ_ONLY_USR)
