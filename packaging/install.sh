@@ -82,6 +82,7 @@ check_system() {
     [ -d /run/systemd/system ] || fail "this system does not run systemd, which Martlet's services need"
     [ "$(id -u)" = 0 ] || fail "run this script as root"
     require_commands sha256sum flock
+    readlink -m / >/dev/null 2>&1 || fail "this script needs coreutils: BusyBox's commands lack options that it uses"
 }
 
 require_commands() {

@@ -129,6 +129,7 @@ class Installer(HostCase):
             "uses musl": {"getconf": "exit 1", "ldd": "echo 'musl libc (x86_64)' >&2; exit 1"},
             "has glibc 2.9,": {"getconf": "echo glibc 2.9"},
             "has glibc 2.33,": {"getconf": "echo glibc 2.33"},
+            "needs coreutils": {"readlink": "exit 1"},
             # This system is accepted, and only its package is missing.
             f"does not list martlet_{VERSION}_arm64.deb":
                 {"uname": uname.format("aarch64"), "getconf": "echo glibc 2.34"},
