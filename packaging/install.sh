@@ -243,7 +243,7 @@ download() {
         curl --fail --silent --show-error --location --proto-redir "=https,${1%%:*}" \
             --connect-timeout 60 --speed-time 60 --speed-limit 1 --output "$2" "$1"
     elif has wget; then
-        wget -T 60 -O "$2" "$1"
+        wget -O "$2" "$1"
     else
         fail "a download needs curl or wget"
     fi
