@@ -33,6 +33,9 @@ extension Raft {
     ///
     /// A follower asks after its reads have begun, so a request that names this term proves as much as a response to a
     /// heartbeat. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
+    ///
+    /// The request of a member that is recovering a lost log proves nothing, because that member has forgotten its
+    /// votes. The tracker needs the commit index to tell whether such a recovery is complete (Raft+Recovery.swift).
     private func confirmsLeadership(_ request: Message) -> Bool {
         request.readerTerm == term && request.recovery == 0 && hasCommittedInTerm
             && tracker.isQuorum(id, request.from, commit: log.commit)

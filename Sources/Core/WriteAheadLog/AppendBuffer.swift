@@ -21,7 +21,9 @@ struct AppendBuffer {
 
     init(_ geometry: DiskGeometry) { self.geometry = geometry }
 
-    /// A copy of the segment's bytes from the start of its last page to the end of its last record.
+    /// A copy of the segment's bytes from the start of its last page to the end of its last record. Readers take these
+    /// bytes from the copy instead of the file, because an append waits while any part of its page is being read. That
+    /// is why the buffer keeps the last page, and not only the last block.
     var lastPage: Bytes { Bytes(copying: UnsafeRawBufferPointer(rebasing: storage[..<writtenCount])) }
 
     /// Continues a segment at `offset`.

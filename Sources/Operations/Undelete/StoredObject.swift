@@ -64,7 +64,8 @@ package struct StoredObject {
 
     func mayHave(uid: String?) -> Bool { uid == nil || relations == nil || relations?.uid == uid }
 
-    /// True if this object of the target is that of the source, and is not being deleted.
+    /// True if this object of the target may be that of the source, and is not being deleted. A UID that cannot be read
+    /// counts as a match.
     func continues(_ old: StoredObject) -> Bool { mayBe(old) && !isTerminating }
 
     /// The key of the ServiceAccount, for a Secret with a token.

@@ -26,7 +26,12 @@ package struct CompactionComparison: Sendable {
 
     /// Returns the members that differ from the majority and have not yet been named in an alarm for that difference.
     ///
-    /// - Parameter corrupt: the members that an alarm CORRUPT names now.
+    /// A majority of the voters decides at once. Without one, a difference is judged only when all voters have reported
+    /// their hashes.
+    ///
+    /// - Parameters:
+    ///   - copies: the members whose stores are unconfirmed copies of another member's store (`CopyVerdict`).
+    ///   - corrupt: the members that an alarm CORRUPT names now.
     package mutating func suspects(
         among marks: [MemberID: [StateHashMark]], voters: [MemberID], copies: [MemberID] = [], corrupt: [MemberID]
     ) -> [StateSuspect] {

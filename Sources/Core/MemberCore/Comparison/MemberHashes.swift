@@ -40,5 +40,6 @@ package struct MemberHashes: Sendable, Equatable {
 
 extension [MemberID: MemberHashes] {
     package var marks: [MemberID: [StateHashMark]] { mapValues(\.marks) }
+    /// The members whose stores were copied from another member and are not confirmed yet (`CopyVerdict`).
     package var copies: [MemberID] { filter(\.value.isCopy).keys.sorted() }
 }

@@ -10,7 +10,8 @@ package enum StartComparison: Equatable {
     /// A majority has another hash. The member must stop.
     case differs(StateSuspect)
 
-    /// Members without a mark do not count.
+    /// Members without a mark do not count. `copies` names the members whose stores were copied from another member and
+    /// are not confirmed yet (`CopyVerdict`).
     package init(
         of own: MemberID, among marks: [MemberID: [StateHashMark]], voters: [MemberID], copies: [MemberID] = []
     ) {

@@ -41,7 +41,9 @@ package struct ProgressTracker: Sendable {
         }
     }
 
-    /// The progress of a member whose responses count while `commit` is the leader's commit index.
+    /// The progress of a member whose responses count while `commit` is the leader's commit index. A member that has
+    /// lost its log counts only when it has stored its fence and `commit` has reached the fence, or when it is vouched
+    /// for (Raft+Recovery.swift). The functions below need `commit` only for this test.
     private func counted(_ member: MemberID, _ commit: LogIndex) -> Progress? {
         progress[member].flatMap { $0.counts(commit: commit) || $0.isVouchedFor ? $0 : nil }
     }

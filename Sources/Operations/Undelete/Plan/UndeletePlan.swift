@@ -108,7 +108,8 @@ struct UndeletePlan {
         }
     }
 
-    /// True for an object that comes back, or that an earlier run has brought back.
+    /// True for an object that comes back, or that an earlier run has brought back. A key of the target counts as
+    /// brought back if it was created again, is not terminating, and is not known to have another UID.
     func hasReturned(_ index: Int) -> Bool {
         let object = selection.objects[index]
         guard let now = live[object.key] else { return fates[index] == .comesBack }
@@ -300,6 +301,9 @@ struct UndeletePlan {
             && selection.parents[index].contains(where: hasReturned)
     }
 
+    /// True if the object has parents, the source shows them all, and none comes back or stays in the target. A parent
+    /// that is terminating there does not stay. Parents are owners, the Service of an IPAddress, and the claim of a
+    /// volume, but a volume without owners is left to `partnerOmission(of:)`.
     private func isOrphan(_ index: Int) -> Bool {
         let object = selection.objects[index]
         let parents = selection.parents[index]

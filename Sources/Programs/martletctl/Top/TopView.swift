@@ -14,7 +14,8 @@ package struct TopView: Sendable {
     private let now: ClusterSample
     /// The previous sample, for rates; nil for the first one.
     private let before: ClusterSample?
-    /// The sample from which syncs are counted; nil to count from the start of each member.
+    /// The sample from which syncs are counted; nil to count from the start of each member. A screen that refreshes
+    /// passes the oldest sample of a sliding window, so that FSYNC P99 covers only recent syncs.
     private let base: ClusterSample?
 
     init(_ now: ClusterSample, before: ClusterSample?, base: ClusterSample?) {
@@ -119,7 +120,8 @@ package struct TopView: Sendable {
         return syncs.quantile(0.99).map { Self.milliseconds($0 * 1e3) } ?? "-"
     }
 
-    /// The member's alarms, and its other errors.
+    /// The member's alarms, and its other errors. Errors that begin with `memberID:` are left out, because they repeat
+    /// the alarms.
     private func notes(
         _ member: Etcdserverpb_Member, _ status: Etcdserverpb_StatusResponse, _ report: MemberReport
     ) -> String {

@@ -91,7 +91,8 @@ final class Machine {
     var internalIDs: UInt64
     /// True after the member has applied its own removal.
     var isRemoved = false
-    /// True if the machine stays down until a later phase.
+    /// True if the machine stays down until the simulation brings it back. During a mishap, a member also gets this
+    /// mark if it refuses to start, or stops by itself for another reason than a lost log.
     var isLeftOut = false
     /// The time since when no message can reach the machine; nil if messages can.
     var unreachableSince: UInt64?

@@ -30,6 +30,9 @@ final class ServiceClient {
     }
 
     /// Returns a client that calls as `principal`, without a token. Returns this client if `principal` is nil.
+    ///
+    /// The principal's permissions then apply. Callers pass the call's user, because a call may outlast its token, or
+    /// `.server` for work that must not depend on one user's permissions, such as removing an abandoned key.
     func acting(as principal: Principal?) -> ServiceClient { principal.map { ServiceClient(self, as: $0) } ?? self }
 
     /// Makes a unary call.
