@@ -105,7 +105,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         let pages = try PageGuard(
             path: path, defers: options.defersPageCheck, rereadsDisk: options.rereadsDisk, isForTool: options.isReadOnly
         )
-        try EmptyLMDBFile.create(path: path, pageBytes: options.pageBytes)
+        if !options.isReadOnly { try EmptyLMDBFile.create(path: path, pageBytes: options.pageBytes) }
         let environment = try openEnvironment(path: path, options: options)
 
         do throws(StoreError) {

@@ -38,7 +38,10 @@ package enum LMDBRewrite {
     /// Removes the copy that an interrupted rewrite of the file at `path` has left.
     package static func removeLeftover(of path: String) {
         let copy = copyPath(of: resolved(path))
-        for file in [copy, copy + "-lock"] where access(file, F_OK) == 0 { unlink(file) }
+
+        // `lstat` also finds a dangling symlink, through which LMDB would create a file elsewhere.
+        var status = stat()
+        for file in [copy, copy + "-lock"] where lstat(file, &status) == 0 { unlink(file) }
     }
 
     // MARK: Files

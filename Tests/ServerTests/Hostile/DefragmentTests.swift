@@ -58,8 +58,12 @@ extension ServerTests {
                 #expect(try await Shell.run(tool).exitStatus == 0)
                 _ = await server.terminate()
                 #expect(inode() == original)
+
+                let elsewhere = server.folder.path("elsewhere")
+                #expect(symlink(elsewhere, store + ".rewrite") == 0)
                 #expect(try await Shell.run(tool).exitStatus == 0)
-                #expect(inode() != original)
+                #expect(inode() != original && access(elsewhere, F_OK) != 0)
+                let rewritten = inode()
 
                 try await server.start()
                 let client = try server.client()
@@ -67,7 +71,8 @@ extension ServerTests {
                 await client.close()
                 _ = await server.terminate()
                 // On a busy machine the stop may give up the rewrite, and then says so.
-                try await server.waitForLog("the store's file", "compacted values")
+                let gaveUp = ["takes more than", "stopped without closing"].contains { server.log.contains($0) }
+                #expect(inode() != rewritten || gaveUp)
                 try await server.start()
             }
         }

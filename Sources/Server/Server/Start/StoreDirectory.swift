@@ -84,6 +84,10 @@ struct StoreDirectory {
             let backend = try LMDBBackend.open(path: directory.layout.store, options: options)
             try fileSystem.syncDirectory(store)
 
+            // A rewrite renames a symlinked store in its own directory, and may have exited before it synced that.
+            let realDirectory = parentDirectory(of: fileSystem.resolved(directory.layout.store))
+            if realDirectory != fileSystem.resolved(store) { try? fileSystem.syncDirectory(realDirectory) }
+
             let image = try backend.makeReader()
             try image.begin()
             defer { image.end() }
