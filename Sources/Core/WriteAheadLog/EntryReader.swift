@@ -81,6 +81,8 @@ package struct EntryReader: Sendable {
             let file = if let open { try open(source.path) } else { try fileSystem.open(source.path, .readOnly) }
             return SegmentReader(file, size: source.end, salt: source.salt, knownEnd: source.lastPage)
         } catch {
+            if error.isDamage { throw WALError(.failed, "the segment cannot be read", file: source.path, cause: error) }
+
             // The segment was removed, or the process lacks descriptors. Neither is a reason to distrust the log.
             throw WALError(.unavailable, "the segment cannot be opened", file: source.path, cause: error)
         }
