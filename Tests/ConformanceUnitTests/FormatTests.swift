@@ -64,7 +64,7 @@ extension ConformanceUnitTests {
             "errors in a case file are reported",
             arguments: [
                 "steps: [{call: KV/Nothing}]", "steps: [{call: KV/Put, response: {rows: []}}]",
-                "steps: [{nonsense: 1}]", "steps: [{put: {a: 1}, vars: {b: 2}}]",
+                "steps: [{nonsense: 1}]",
                 "steps: [{put: {a: 1}, reqest: {}}]", "needs: [nothing]", "level: '4.1'", "colour: red",
                 "steps: [{call: KV/Range, response: {kv: null}}]", "steps: [{call: KV/Range, request: {limt: null}}]",
                 "steps: [{call: KV/Range, response: {kvs: {$each: {count: null}}}}]",

@@ -9,7 +9,7 @@ enum ClusterCases {
     static let all: [Case] = [
         Case(
             "cluster", "one-leader",
-            doc: "All members name the same leader, which is one of them, in the same term "
+            doc: "All members name the same leader, which is one of them "
                 + "[rpc.proto, StatusResponse.leader]", needs: [.cluster]
         ) { context in
             let (leaders, members) = try await stableLeadership(context)

@@ -102,9 +102,9 @@ enum CaseFile {
         return Dictionary(fields.map { ($0.name, $0.value) }) { _, new in new }
     }
 
-    /// Throws if the map `value` has a field other than `names`.
+    /// Throws if the map `value` has a field other than `names`. The released format allows `vars` everywhere.
     static func check(_ value: Value, _ names: Set<String>, _ location: String) throws {
-        for field in value.fields ?? [] where !names.contains(field.name) {
+        for field in value.fields ?? [] where !names.contains(field.name) && field.name != "vars" {
             throw SuiteError("\(location): \(field.name) is not known here")
         }
     }
