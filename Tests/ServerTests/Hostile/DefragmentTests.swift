@@ -71,7 +71,7 @@ extension ServerTests {
                 await client.close()
                 _ = await server.terminate()
                 // On a busy machine the stop may give up the rewrite, and then says so.
-                let gaveUp = ["takes more than", "stopped without closing"].contains { server.log.contains($0) }
+                let gaveUp = ["takes more than", "stopped without closing"].contains { server.logText.contains($0) }
                 #expect(inode() != rewritten || gaveUp)
                 try await server.start()
             }
