@@ -24,7 +24,8 @@ struct EncryptedSecrets {
 
     init() {}
 
-    init(_ store: Store) throws { try store.forEach(prefix: "/registry/secrets/") { add($1) } }
+    /// Reads all objects, because an API server can encrypt other kinds with the same keys.
+    init(_ store: Store) throws { try store.forEach(prefix: "/registry/") { add($1) } }
 
     mutating func add(_ value: [UInt8]) {
         guard value.starts(with: "k8s:enc:".utf8) else { return }

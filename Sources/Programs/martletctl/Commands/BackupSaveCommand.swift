@@ -168,7 +168,15 @@ struct BackupSaveCommand: AsyncParsableCommand {
         warnOfForeignSnapshots(among: files, survey, identity)
 
         let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
-        let expired = survey.expired(by: rule, newest: newest)
+        var expired = survey.expired(by: rule, newest: newest)
+
+        // A snapshot without a time may be the only one of its day or week.
+        let keepsPeriods = keepDaily > 0 || keepWeekly > 0
+        if keepsPeriods, expired.contains(where: { !$0.end.hasTime }) {
+            expired.removeAll { !$0.end.hasTime }
+            Output.error("Warning: --keep-daily and --keep-weekly keep all snapshots whose time is unknown")
+        }
+
         for name in expired { try location.remove(name.text) }
         return !expired.isEmpty
     }

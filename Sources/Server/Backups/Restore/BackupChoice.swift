@@ -1,4 +1,5 @@
 package import MartletBackupCore
+import MartletDataTransfer
 import MartletPrimitives
 
 /// The files from which a moment is restored, and the doubts about them. The choice uses file names alone.
@@ -58,7 +59,12 @@ package struct BackupChoice {
 
     private init(_ target: BackupTarget, in history: BackupHistory) throws {
         var certain = LogIndex.zero
-        if case .time(let seconds) = target { certain = try BackupTimeline(history.chains).lastEntry(at: seconds) }
+        if case .time(let seconds) = target {
+            guard history.chains.contains(where: \.end.hasTime) else {
+                throw TransferError("the time of these snapshots is unknown, so use --to-revision")
+            }
+            certain = try BackupTimeline(history.chains).lastEntry(at: seconds)
+        }
 
         let isDated = history.chains.contains { $0.end.seconds >= UTCTime.setClockMin }
         func order(_ moment: BackupMoment) -> Int {
@@ -123,7 +129,9 @@ package struct BackupChoice {
         if case .time(let seconds) = target, seconds > timeline.endSeconds {
             warnings.append("that time is after the newest backup, so this is the newest state: \(history.end)")
         }
-        if target == .newest, timeline.endSeconds > history.end.seconds + BackupTimeline.slackSeconds {
+
+        let isDatedTooEarly = timeline.endSeconds > history.end.seconds + BackupTimeline.slackSeconds
+        if target == .newest, history.end.hasTime, isDatedTooEarly {
             warnings.append(
                 "the newest state, \(history.end), has an earlier time than an older backup: a member's clock was "
                     + "wrong, or it started from older data")
