@@ -376,7 +376,7 @@ restart_outdated_services() {
 
         # A member needs a quorum to become ready, so the wait has a limit. check_services reports a failure.
         echo "Restarting $service."
-        timeout 120 systemctl try-restart "$service" || true
+        timeout 120 systemctl restart "$service" || true
     done
 }
 
@@ -402,7 +402,6 @@ install_tarball() {
     rm -rf "$share_dir"
     mv "$share_dir.new" "$share_dir"
     sync -f "$bin_dir" "$share_dir" "$UNIT_DIR"
-    restart_outdated_services
 }
 
 # The whole run
@@ -439,7 +438,8 @@ install_martlet() {
 
     active_services=
     for service in martlet martlet-volatile; do
-        if systemctl --quiet is-active "$service"; then active_services="$active_services $service"; fi
+        # A member that keeps failing, or waits for a quorum, is "activating".
+        case $(systemctl is-active "$service") in activ*) active_services="$active_services $service" ;; esac
     done
 
     # /tmp is often in memory, of which a small board has little.
@@ -449,6 +449,7 @@ install_martlet() {
 
     echo "Installing Martlet $MARTLET_RELEASE for $architecture from the $method in $source"
     if [ "$method" = tarball ]; then install_tarball; else install_package; fi
+    restart_outdated_services
     check_services
     echo "Martlet $MARTLET_RELEASE is installed in $bin_dir, and its manual in ${share_dir:-/usr/share/martlet}/docs."
     check_search_path

@@ -227,6 +227,8 @@ class Installer(HostCase):
         pretend_version(host, "/usr/bin", "0.7.0")
         host.run("echo ETCD_HEARTBEAT_INTERVAL=wrong >>/etc/default/martlet")
         self.assertIn("does not serve clients yet", refusal(host, INSTALL))
+        # The second run finds a member that is already failing.
+        self.assertIn("does not serve clients yet", refusal(host, INSTALL))
         host.run("martlet-uninstall.sh; grep /srv/store /etc/systemd/system/martlet.service")
 
 
