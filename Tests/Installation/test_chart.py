@@ -12,7 +12,7 @@ CHART = DEPLOY / "helm"
 RELEASE = f"martlet {CHART} --namespace martlet"
 RECIPIENT = "age1" + "q" * 58
 OWN_VALUES = f"""
-image: {{repository: registry.example.com/martlet, tag: next, pullSecrets: [registry]}}
+image: {{repository: "registry.example.com:5000/martlet", tag: next, pullSecrets: [registry]}}
 storage: {{size: 1Gi, className: fast}}
 placement:
   antiAffinity: preferred
@@ -127,6 +127,9 @@ class RenderedChart(ChartCase):
             "backup.location=/backups": "location",
             "flags.force-new-cluster=true": "Restore a backup",
             "flags.data-dir=/tmp": "values under storage",
+            "image.repository=martlet:next": "set image.tag",
+            "image.tag=sha256:abc": "only a digest",
+            "tls.extraNames={10.0.0.1}": "belong in tls.extraAddresses",
             "podLabels.app=other": "Choose another label",
             "mode=restore": "nothing to restore",
             "mode=restore,restore.from=s3://a,restore.flags.to-time=10m ago": "to-time",

@@ -35,6 +35,19 @@ nothing under `helm template`. There, the API server protects the CA, the storag
     "Choose a release name of at most 44 characters, which begins with a letter and contains no dot.") }}
 {{- end }}
 
+{{- if regexMatch "://|:[^/]*$" .values.image.repository }}
+  {{- fail "image.repository takes neither a scheme nor a tag. Write REGISTRY/NAME, and set image.tag." }}
+{{- end }}
+{{- if hasPrefix "sha256:" (include "martlet.tag" .root) }}
+  {{- fail "image.tag is only a digest. Write VERSION@sha256:DIGEST." }}
+{{- end }}
+
+{{- range .values.tls.extraNames }}
+  {{- if regexMatch "^[0-9.]+$|[:/, ]" . }}
+    {{- fail (printf "%q in tls.extraNames is not a DNS name. IP addresses belong in tls.extraAddresses." .) }}
+  {{- end }}
+{{- end }}
+
 {{- if hasKey .values.podLabels "app" }}
   {{- fail "podLabels.app is refused, because the Services find the members by that label. Choose another label." }}
 {{- end }}
