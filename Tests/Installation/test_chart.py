@@ -120,6 +120,10 @@ class RenderedChart(ChartCase):
         rules = yaml.safe_load((DEPLOY / "monitoring/rules.yaml").read_text())
         self.assertEqual(objects["PrometheusRule/martlet"]["spec"], rules)
 
+    def test_labels_may_be_null(self) -> None:
+        options = "--set tls.source=existing,monitoring.podMonitor=true"
+        self.assertEqual(self.render(f"{options},podLabels=null,monitoring.labels=null"), self.render(options))
+
     def test_bad_values(self) -> None:
         messages = {
             "members=2": "members",

@@ -48,7 +48,7 @@ nothing under `helm template`. There, the API server protects the CA, the storag
   {{- end }}
 {{- end }}
 
-{{- if hasKey .values.podLabels "app" }}
+{{- if hasKey (.values.podLabels | default dict) "app" }}
   {{- fail "podLabels.app is refused, because the Services find the members by that label. Choose another label." }}
 {{- end }}
 

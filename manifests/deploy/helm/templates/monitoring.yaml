@@ -1,5 +1,5 @@
 {{- $name := include "martlet.name" . }}
-{{- $labels := mergeOverwrite (include "martlet.labels" . | fromYaml) .Values.monitoring.labels }}
+{{- $labels := mergeOverwrite (include "martlet.labels" . | fromYaml) (.Values.monitoring.labels | default dict) }}
 
 {{- if .Values.monitoring.podMonitor }}
 ---

@@ -32,7 +32,7 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels: {{ merge (dict "app" (print $name "-restore")) $.Values.podLabels | toJson }}
+      labels: {{ merge (dict "app" (print $name "-restore")) ($.Values.podLabels | default dict) | toJson }}
       {{- with $.Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}

@@ -24,7 +24,7 @@ spec:
       app: {{ $name }}
   template:
     metadata:
-      labels: {{ merge (include "martlet.labels" . | fromYaml) .Values.podLabels | toJson }}
+      labels: {{ merge (include "martlet.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
