@@ -25,6 +25,7 @@ class TwoServers(HostCase):
     def test_failovers_and_restore(self) -> None:
         self.servers = [K3sHost(self, name, self.nas, options=self.store_disk(name)) for name in NAMES[:2]]
         self.set_up()
+        self.recreate_third()
         if REAL_K3S:
             self.stall_each()
         for _ in range(3 if REAL_K3S else 1):
@@ -61,6 +62,7 @@ class TwoServers(HostCase):
                    "--volume", *service["volumes"], "--publish", *service["ports"],
                    "--ulimit", f"memlock={service['ulimits']['memlock']}"]
         self.assertEqual(printed, ["docker", "run", "--detach", *options, service["image"], *service["command"]])
+        self.docker_run = printed
         self.words = [word.replace("ADDRESS", address(NAMES[2])) for word in service["command"]]
         self.third = Container(self, NAMES[2], service["image"], service["user"])
         self.third.volume.chmod(0o755)
@@ -76,6 +78,18 @@ class TwoServers(HostCase):
         self.await_health()
         doctor = ["martletctl", "doctor", "--ignore", "slow-disk,frequent-elections"]
         self.assertIn("3 of 3 members", eventually(self.third.execute, doctor))
+
+    def recreate_third(self) -> None:
+        """The page repeats the command that `invite` printed, and a new container on the old volume needs no code."""
+        [commands] = blocks("docs/operating/two-servers.md", "Recreate the container")
+        remove, create = [shlex.split(line) for line in commands.replace("\\\n", "").splitlines()]
+        name = self.docker_run[self.docker_run.index("--name") + 1]
+        self.assertEqual(remove, ["docker", "rm", "--force", name])
+        self.assertEqual(create, [*self.docker_run[:-1], "CODE"])
+
+        self.third.power_off()
+        self.third.start(self.words[:self.words.index("--join")])
+        self.await_health()
 
     def await_health(self) -> None:
         for server in self.servers:
