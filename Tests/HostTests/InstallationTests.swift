@@ -92,6 +92,14 @@ import Testing
         #expect(host.files[.metricsProxy] == nil)
     }
 
+    @Test func aUnitThatCannotBeWrittenDoesNotBlameTLS() throws {
+        try root.write("/units")
+        let path = root.path + "/units/martlet.conf"
+
+        let error = try #require(throws: (any Error).self) { try HostFiles.write("", to: path, isSecret: false) }
+        #expect("\(error)".hasPrefix("cannot create \(path)"))
+    }
+
     @Test(arguments: ["/opt/share/martlet/docs", "/opt/bin/share/martlet/docs", "/opt/bin/docs"])
     func theManualIsFoundNearTheBinary(directory: String) throws {
         try install(in: "/opt/bin")

@@ -61,7 +61,13 @@ package enum HostFiles {
         // The service and k3s' tools must be able to enter the directories.
         if !exists(directory) { try Program.run(["install", "-d", "-m", "0755", directory]) }
 
-        try SecretFile.write(bytes, to: path, isSecret: isSecret)
+        do {
+            try SecretFile.write(bytes, to: path, isSecret: isSecret)
+        } catch {
+            // The error's description would blame TLS, also for a unit or a file of settings.
+            throw CommandError.failure(error.message)
+        }
+
         // The shell's umask must not make a file unreadable for k3s' kubectl.
         if !isSecret { chmod(path, 0o644) }
         try files.syncDirectory(directory)
