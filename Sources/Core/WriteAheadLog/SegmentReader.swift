@@ -14,7 +14,8 @@ final class SegmentReader {
     }
 
     let file: any File
-    /// The file's length in bytes.
+    /// The offset at which reading stops: the file's length, or the end of the records in a segment that is still being
+    /// appended to.
     let size: Int
     private let salt: UInt32
     private let windowBytes: Int
@@ -23,7 +24,8 @@ final class SegmentReader {
     private var windowStart = 0
     private var windowCount = 0
 
-    /// - Parameter knownEnd: The last bytes before `size`. They are not read from the file.
+    /// - Parameter knownEnd: A copy of the last bytes before `size`. The file contains them too, but reading their page
+    ///   from the file would make the next append wait.
     init(_ file: any File, size: Int, salt: UInt32, windowBytes: Int = 256 << 10, knownEnd: Bytes = Bytes()) {
         self.file = file
         self.size = size

@@ -28,7 +28,7 @@ struct Spare {
 
     var file: any File
     var size: Int
-    /// See `Segment.writtenBytes`.
+    /// The offset up to which the file is known to have been written. See `Segment.writtenBytes`.
     var writtenBytes = 0
     /// True if the file holds bytes of an old segment.
     var isRecycled: Bool
@@ -49,8 +49,8 @@ extension WriteAheadLog {
         segments[segments.count - 1].size - offset + (spare.map { $0.size - SegmentHeader.bytes } ?? 0)
     }
 
-    /// The size of the smallest segment in bytes. On a full disk, this much reserved space lets the most important
-    /// entries pass.
+    /// The size of the smallest segment in bytes. On a full disk, the member refuses writes when less than this is
+    /// reserved, so that room remains for the entries that cannot be refused.
     package var segmentBytesMin: Int { sizing.least }
 
     /// The free space of the file system in bytes. If it is unknown, `Int.max`, so that the log tries to write.
@@ -76,7 +76,7 @@ extension WriteAheadLog {
     }
 
     /// Reuses the spare file that an earlier process left. Deletes it if it is incomplete or too large for the free
-    /// space. Does so only once.
+    /// space. Looks for the file again only after `removeSpare`, which may have failed to delete it.
     private func adoptSpare() throws(IOError) {
         guard mayFindSpare, spare == nil else { return }
 

@@ -97,7 +97,7 @@ package struct FetchedMembers: Sendable, Equatable {
     package var memberID: MemberID
     /// The list of members, encoded by `PeerDelegate.membersBytes()`.
     package var members: Bytes
-    /// See `PeerDelegate.bootstrap`.
+    /// The cluster's bootstrap ID; 0 while it is unknown. See `PeerDelegate.bootstrap`.
     package var bootstrap: UInt64 = 0
     /// A random number that identifies the responding process; 0 if it runs version 0.3.
     var process: UInt64 = 0

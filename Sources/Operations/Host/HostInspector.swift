@@ -1,5 +1,5 @@
-// Host: the one reader of this host's units, settings, disks and k3s. `doctor` and the commands both use it, and so
-// cannot disagree. It also has the small tools for files, programs and the member that the steps share.
+// Host: the one reader of this host's units, settings, disks and k3s. `doctor` and the setup commands both use it, and
+// so cannot disagree. It also has the small tools for files, programs and the member that the steps share.
 //
 // Owner thread: the command's task. Calls block.
 //

@@ -2,7 +2,7 @@ import Glibc
 package import MartletHostPlans
 import MartletIOInterfaces
 
-/// Finds Martlet's binaries, the units that the commands write, and the manual.
+/// Finds Martlet's binaries, the units that martletctl writes, and the manual.
 package enum InstallationInspector {
     /// The manual that was installed with the running binary.
     package static var manual: InstalledManual { manual(ofBinary: HostFiles.resolved("/proc/self/exe")) }

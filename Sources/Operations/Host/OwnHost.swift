@@ -31,7 +31,7 @@ package struct OwnHost {
         return (try? K3sInspector.facts(root: root)).flatMap { $0.program == nil ? nil : $0 }
     }
 
-    /// The state by which the commands decide. The member is not asked, so its membership is unknown.
+    /// The state by which martletctl decides. The member is not asked, so its membership is unknown.
     package var state: HostState { HostInspector.outline(root: root).state }
 
     package var service: ServiceSettings {

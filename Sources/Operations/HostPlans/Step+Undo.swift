@@ -3,7 +3,7 @@ extension Step {
     package enum Undo: Equatable, Sendable {
         /// The file gets its earlier content back, or is removed if it did not exist.
         case file(HostFile)
-        /// As `file`, for a file that does not belong to the commands.
+        /// As `file`, for a file that does not belong to martletctl.
         case path(String)
         /// The unit is enabled and started as it was before the command.
         case unit(Unit)

@@ -8,7 +8,7 @@ package struct MemberCounters: Sendable {
     package var reads = 0
     package var usedBytes = 0
     package var leaderChanges = 0
-    /// See `DiskReport.syncCounts`.
+    /// The numbers of syncs, in buckets by duration. See `DiskReport.syncCounts`.
     package var syncCounts: [Int] = []
     package var commitCounts: [Int] = []
 

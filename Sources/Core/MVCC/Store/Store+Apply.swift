@@ -11,7 +11,7 @@ struct ApplierState: ~Copyable {
     private(set) var stagedDeletedBytes = 0
     /// All meta entries except the store's own.
     var meta: [Bytes: Bytes]
-    /// See `Store.stateHash`.
+    /// A hash over all records ever written, in order. See `Store.stateHash`.
     var stateHash: UInt32
     /// Reads the backend for write transactions.
     let reader: any BackendReader

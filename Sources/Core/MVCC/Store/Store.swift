@@ -4,6 +4,8 @@ import Synchronization
 
 /// The multi-version store.
 ///
+/// The newest revisions stay in memory, in the *tail*: all that are not persisted yet, and older ones up to a budget.
+///
 /// Threads: the *apply thread* changes the store (`write`, `setMeta`, `entryApplied`, `compact`, `sweepStep`). The
 /// *backend thread* persists it (`nextBatch`, `persisted`). The first thread that calls one of these groups owns it.
 /// Any thread can read, through its own `StoreReader`.
@@ -56,7 +58,8 @@ package final class Store: @unchecked Sendable {
     }
 
     deinit {
-        // A lessor or a watcher may keep a deletion longer than the index lives.
+        // A deletion that is not persisted may still point to keys in the index. It needs its own copies, because a
+        // lessor or a watcher may keep it after the index is freed.
         for main in state.pointee.persisted + 1..<state.pointee.tail.next {
             for deletion in state.pointee.tail[main].deletions ?? [] { deletion.copyKeys() }
         }

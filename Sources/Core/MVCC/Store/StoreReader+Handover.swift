@@ -25,6 +25,7 @@ package final class MovedPlan: @unchecked Sendable {
         self.plan = consume plan
     }
 
+    // A plan that was never taken is released on this thread, which must therefore own its reader.
     deinit { if plan != nil { reader.claim() } }
 
     /// Gives the plan to the calling thread, where it reads only from memory. Call this once.

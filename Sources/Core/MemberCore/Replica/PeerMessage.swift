@@ -28,7 +28,7 @@ package struct PeerMessage: Sendable {
 
     let from: MemberID
     let claim: Claim
-    /// See `Message.nonce`.
+    /// The number that identifies the sender's process. See `Message.nonce`.
     let nonce: UInt64
     let echo: UInt64
     let content: Content

@@ -28,7 +28,7 @@ struct LossAcceptance {
         return running.max { $0.last.precedes($1.last) }.map { ($0.member, $0.last) }
     }
 
-    /// See `Raft.candidateLastMin`.
+    /// Returns the entry that a candidate's log must reach to get this member's vote. See `Raft.candidateLastMin`.
     func candidateLastMin(tick: UInt64) -> EntryID {
         guard tick >= firstTick + patienceTicks else { return EntryID(term: Term(.max), index: LogIndex(.max)) }
         return longest(tick: tick)?.last ?? .zero

@@ -9,7 +9,7 @@ package struct ReplicaView: Sendable {
     package var isCorrupt = false
     /// The disk of the log or of the store is full.
     package var isDiskFull = false
-    /// See `StoreTurn.capacityBytes`.
+    /// The store's live bytes at which the disk counts as full. See `StoreTurn.capacityBytes`.
     package var diskCapacityBytes = Int.max
     /// The time at which the log's thread began its current operation, in nanoseconds; 0 while it is idle.
     package var logBusySince: UInt64 = 0

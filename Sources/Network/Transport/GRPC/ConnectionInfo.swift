@@ -36,7 +36,7 @@ package final class ConnectionInfo: Sendable {
     package let localAddress: SocketAddress?
     /// True if a security layer is installed.
     package let isSecure: Bool
-    /// See `ConnectionSecurity.peerIdentity`.
+    /// The peer's verified identity; nil without a client certificate. See `ConnectionSecurity.peerIdentity`.
     package let peerIdentity: (any Sendable)?
     /// The name of the listener that accepted the connection.
     package let listener: String

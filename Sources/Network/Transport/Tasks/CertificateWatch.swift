@@ -32,6 +32,7 @@ package enum CertificateWatch {
             entries.removeAll { $0.source == nil }
             entries.append(Entry(source: source))
         }
+        // A static property is initialized at its first use, so this starts the thread.
         withExtendedLifetime(thread) {}
         return source
     }

@@ -1,6 +1,6 @@
 import MartletPrimitives
 
-/// Hand-made settings that the commands cannot work with.
+/// Hand-made settings that martletctl cannot work with.
 extension HostFacts {
     private static let foreignSettings = [
         "ETCD_CONFIG_FILE", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_AUTO_TLS",
@@ -8,7 +8,7 @@ extension HostFacts {
         "ETCD_DISCOVERY_SRV", "ETCD_DISCOVERY_TOKEN", "ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_INITIAL_CLUSTER",
     ]
 
-    /// Throws if a hand-made setting contradicts the commands' own files, and names all of them.
+    /// Throws if a hand-made setting contradicts martletctl's own files, and names all of them.
     ///
     /// - Parameter role: Nil for the host's present role. The k3s of a store-only host does not matter.
     package func checkHandMadeSettings(as role: HostState.Role? = nil) throws(PlanRefusal) {
@@ -41,7 +41,7 @@ extension HostFacts {
         return PlanRefusal("\(origin) gives k3s a token that differs from this cluster's: remove `\(name)` there")
     }
 
-    /// Throws if k3s would not use its SQLite without the commands' files.
+    /// Throws if k3s would not use its SQLite without martletctl's files.
     ///
     /// - Parameter isChosen: True if the user has asked for SQLite. `HostFile.k3sSQLite` then overrides those settings.
     func checkWayToSQLite(isChosen: Bool) throws(PlanRefusal) {
@@ -65,8 +65,8 @@ extension HostFacts {
                 + "`rm \(HostPath.data)`, and then `martletctl restore`, or `martletctl join` with a new join code")
     }
 
-    /// Returns whether an argument of the service conflicts with the commands. A flag overrides the variables that the
-    /// commands set, and the commands do not read its value.
+    /// Returns whether an argument of the service conflicts with martletctl. A flag overrides the variables that
+    /// martletctl sets, and martletctl does not read its value.
     private static func isInTheWay(_ argument: String) -> Bool {
         guard argument.hasPrefix("-") else { return false }
 

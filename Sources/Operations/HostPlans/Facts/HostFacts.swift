@@ -10,7 +10,7 @@ package struct HostFacts: Sendable {
     package var addresses: [String] = []
     /// The current time, in seconds since 1970.
     package var now: Int64 = 0
-    /// The contents of the commands' files. A missing file has no entry.
+    /// The contents of martletctl's files. A missing file has no entry.
     package var files: [HostFile: String] = [:]
     /// The backup keys in each recovery file in `files`.
     package var keys: [HostFile: [RecoveryFile.Key]] = [:]
@@ -110,7 +110,7 @@ package struct HostFacts: Sendable {
         return recipients.isEmpty || allKeys.isEmpty || allKeys.contains { recipients.contains($0.recipient) }
     }
 
-    /// The service's settings without the user's environment files: the commands' file, and the unit's backup settings.
+    /// The service's settings without the user's environment files: martletctl's file, and the unit's backup settings.
     var ownSettings: Settings {
         let backups = Settings(
             unitSettings.values.filter { $0.key.hasPrefix("ETCD_BACKUP_") || $0.key.hasPrefix("AWS_") })

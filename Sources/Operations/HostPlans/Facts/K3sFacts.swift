@@ -21,7 +21,7 @@ package struct K3sFacts: Sendable {
         package var source = Source.file
         /// True if the values extend an earlier list, as with `name+:` and with flags.
         package var appends = false
-        /// True if it is in a file that the commands write.
+        /// True if it is in a file that martletctl writes.
         package var isOwn = false
 
         package init(origin: String, name: String, values: [String]) {
@@ -91,7 +91,7 @@ package struct K3sFacts: Sendable {
     /// Returns the effective setting with this name.
     package func setting(_ name: String) -> Setting? { settings.last { $0.name == name } }
 
-    /// Returns the setting that would be effective without the commands' files.
+    /// Returns the setting that would be effective without martletctl's files.
     func handMade(_ name: String) -> Setting? { settings.last { $0.name == name && !$0.isOwn } }
 
     /// The command that resets this server's embedded etcd. In a shell, k3s lacks the flags and variables of its unit.
@@ -128,7 +128,7 @@ package struct K3sFacts: Sendable {
         list("kube-apiserver-arg").contains { $0.split { $0 == "#" || $0 == "," }.dropFirst().contains(url[...]) }
     }
 
-    /// True if k3s reads the setting after this file of the commands.
+    /// True if k3s reads the setting after this file of martletctl.
     func overrides(_ setting: Setting, _ file: HostFile) -> Bool {
         var layout = HostLayout()
         layout.k3sSettings = settingsFile

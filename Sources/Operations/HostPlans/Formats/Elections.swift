@@ -93,7 +93,7 @@ extension HostFacts {
 }
 
 extension K3sFacts {
-    /// False if the user has set a timer of the component, or has a list that hides the commands' arguments.
+    /// False if the user has set a timer of the component, or has a list that hides martletctl's arguments.
     func takesElectionTimers(_ component: String) -> Bool {
         let lists: [Setting] = settings.filter { $0.name == component && !$0.isOwn }
         let hidesArguments = lists.contains { !$0.appends && overrides($0, .k3sElections) }

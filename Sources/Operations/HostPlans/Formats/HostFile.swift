@@ -1,4 +1,4 @@
-/// The files that the commands write. `HostLayout` has their paths on a host.
+/// The files that martletctl writes. `HostLayout` has their paths on a host.
 package enum HostFile: String, CaseIterable, Sendable {
     case record = "/etc/martlet/host.conf"
     case settings = "/etc/martlet/setup.env"
@@ -152,7 +152,7 @@ package enum HostFile: String, CaseIterable, Sendable {
     }
 }
 
-/// The other paths that the commands know.
+/// The other paths that martletctl knows.
 package enum HostPath {
     package static let data = "/var/lib/martlet"
     package static let socket = "unix:///run/martlet/martlet.sock"
@@ -175,7 +175,7 @@ package struct HostLayout: Equatable, Sendable {
     package var k3sData = HostPath.k3sData
     /// The member's `--wal-dir`; empty if it has none.
     package var log = ""
-    /// See `InstallationFacts.filesAtFallbackPath`.
+    /// The files that use their fallback path. See `InstallationFacts.filesAtFallbackPath`.
     var filesAtFallbackPath: Set<HostFile> = []
 
     package init() {}
@@ -194,7 +194,7 @@ package struct HostLayout: Equatable, Sendable {
     }
 }
 
-/// The keys that the commands use in the store.
+/// The keys that martletctl uses in the store.
 package enum HostKey {
     /// The namespace whose UID names a cluster.
     package static let systemNamespace = "/registry/namespaces/kube-system"
@@ -207,7 +207,7 @@ package enum HostKey {
     package static let recipient = "/martlet/backup-recipient"
 }
 
-/// The units of systemd that the commands start and stop.
+/// The units of systemd that martletctl starts and stops.
 package enum Unit: String, CaseIterable, Sendable {
     case martlet = "martlet.service"
     case volatileStore = "martlet-volatile.service"

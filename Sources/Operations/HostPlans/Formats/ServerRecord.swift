@@ -60,7 +60,7 @@ package struct ServerRecord: Equatable, Sendable {
     package var leftOut: [String] = []
     /// The directories that precede a `..` in the path of a file. Such a path works only if they exist.
     package var passedDirectories: [String] = []
-    /// The timers that k3s gets, also those that the commands have set.
+    /// The timers that k3s gets, also those that martletctl has set.
     package var elections: Elections = Elections()
     /// The former values of the settings that the data depends on, by their keys in `SharedSettings`. Each stays until
     /// the setting has that value again, or the user accepts the change.

@@ -7,9 +7,12 @@ package struct Settings: Equatable, Sendable {
     package static let logDirectory = "ETCD_WAL_DIR"
     static let name = "ETCD_NAME"
     static let peerURL = "ETCD_INITIAL_ADVERTISE_PEER_URLS"
+    /// The setting that makes a member the third voter for two servers. Its value is the address where they reach it.
     static let storeOnly: String = "ETCD_STORE_ONLY"
+    /// The setting that says where to reach members whose recorded peer URLs are out of date.
     static let movedMembers = "ETCD_MOVED_MEMBERS"
     static let urls = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", peerURL]
+    /// The settings that martletctl passes for a single start. The user's own files must not set them.
     static let oneTime = ["ETCD_CLUSTER_INIT", "ETCD_JOIN", "ETCD_FORCE_NEW_CLUSTER"]
     /// The settings whose files a new host needs too.
     package static let attachments = ["ETCD_BACKUP_S3_CREDENTIALS_FILE", "ETCD_BACKUP_S3_CA_FILE"]
@@ -43,7 +46,8 @@ package struct Settings: Equatable, Sendable {
         values.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.quoted($0.value))\n" }.joined()
     }
 
-    /// The settings that should be the same on all members.
+    /// The settings that should be the same on all members. Timers with the values of `clusterTimers` are left out,
+    /// because every host sets those by itself.
     package var shared: Settings {
         Settings(
             values.filter {
@@ -147,7 +151,7 @@ package enum MemberURL {
     /// The port of a peer URL.
     static func port(of url: String) -> Int { url.split(separator: ":").last.flatMap { Int($0) } ?? 2380 }
 
-    /// The client URL of a member that the commands have added. Its port is the one below the peer port.
+    /// The client URL of a member that martletctl has added. Its port is the one below the peer port.
     package static func client(ofPeer url: String) -> String? {
         host(of: url).map { make($0, port: port(of: url) - 1) }
     }

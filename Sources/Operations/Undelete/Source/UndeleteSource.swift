@@ -7,7 +7,7 @@ import MartletPrimitives
 package struct SourceState {
     /// The name of the source, for people.
     package let title: String
-    /// See `UndeleteSource.flags`.
+    /// The flags that name the source in suggested commands. See `UndeleteSource.flags`.
     package let flags: String
     var choice: SourceChoice
     /// The time of the state, if the source has it.

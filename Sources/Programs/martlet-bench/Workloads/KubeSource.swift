@@ -66,7 +66,7 @@ final class KubeSource: LoadSource {
     private static let countPercent = 2
     private static let listPercent = 4
 
-    /// See `KubeWorkload.hasConnectionPerResource`.
+    /// True if a resource's writes use the connection of its watch. See `KubeWorkload.hasConnectionPerResource`.
     var hasConnectionPerResource = false
     private let loop: Int
     private var generator: PRNG

@@ -106,7 +106,7 @@ struct MomentOptions: ParsableArguments {
 }
 
 extension UndeleteSource {
-    /// Adds the flag for a prefix of the objects other than Kubernetes' default.
+    /// Repeats `--storage-prefix` in suggested commands, unless it has Kubernetes' default value.
     mutating func addFlag(forRoot root: String) {
         if root != "/registry/" { flags += " --storage-prefix \(shellWord(root))" }
     }

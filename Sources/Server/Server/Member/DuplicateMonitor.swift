@@ -134,7 +134,7 @@ final class DuplicateMonitor: Sendable {
         }
     }
 
-    /// See `PeerDelegate.refusal(of:recordedAt:)`.
+    /// Returns the error for a caller that is shut out, or nil. See `PeerDelegate.refusal(of:recordedAt:)`.
     func refusal(of member: MemberID, recordedAt url: String) -> RPCStatus? {
         guard let proof = proofs.withLock({ $0[member] }), .now() < proof.expiresAt else { return nil }
 

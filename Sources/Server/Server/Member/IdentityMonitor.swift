@@ -34,7 +34,9 @@ final class IdentityMonitor: Sendable {
 
     private let context: MemberContext
     private let recovery: MemberParts.Recovery
+    /// The histories from which the store was restored, and those that a restore has replaced.
     private let ancestors: [UInt64]
+    /// True if this member was restored while the old cluster may keep running.
     private let isBeside: Bool
     private let questions: PeerQuestions
     private let checks: PacedChecks<StartQuestion>
@@ -81,7 +83,7 @@ final class IdentityMonitor: Sendable {
         return introduction
     }
 
-    /// See `PeerDelegate.isEmpty`.
+    /// True if this member has no data, and no log entries after the bootstrap.
     var isEmpty: Bool {
         context.status.raft.lastIndex.load(ordering: .relaxed) <= Bootstrap.position.index.rawValue
             && context.stateMachine.store.currentRevision <= 1
@@ -112,7 +114,8 @@ final class IdentityMonitor: Sendable {
         await rounds?.value
     }
 
-    /// See `PeerDelegate.mayLend(to:)`.
+    /// Returns whether this member may open a connection for the use of a peer that cannot dial it. See
+    /// `DuplicateMonitor.mayLend` for why that can be unsafe.
     func mayLend(to peer: MemberID) -> Bool {
         guard let network = running.withLock({ $0?.network }) else { return false }
         return duplicates.mayLend(to: peer, over: network, as: introduction)
@@ -225,6 +228,11 @@ final class IdentityMonitor: Sendable {
     }
 
     /// Exchanges introductions with the process at a URL. Returns whether a member has responded.
+    ///
+    /// - Parameters:
+    ///   - expected: the member that the other process has tried to reach at this member's address, or `.none`.
+    ///   - isFormer: true if the URL is that of a former peer. With join tokens, it is dialled without certificates,
+    ///     because a failed handshake would keep an empty member there from bootstrapping a cluster.
     @discardableResult
     private func dial(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
         let found = await questions.meet(at: url, as: introduction, expected: expected, isAnonymous: isFormer)

@@ -80,7 +80,7 @@ extension RPCCall {
 /// One `Lease.LeaseKeepAlive` stream. Responses have the order of the requests. Requests that arrive while others wait
 /// for the leader are sent to it together. Owner: the event loop.
 private final class KeepAliveCall: RPCStreamHandler {
-    /// The time after which a refused renewal is tried again.
+    /// The time after which the leader is asked again about a renewal that is still pending.
     private static let retryMilliseconds: Int64 = 50
     /// The limit of waiting requests. Beyond it, flow control stops the client.
     private static let waitingMax = 1024
@@ -142,6 +142,8 @@ private final class KeepAliveCall: RPCStreamHandler {
     private func respond(_ ids: [Int64], _ timesToLive: [Int64]) {
         var respondedCount = 0
         for (id, seconds) in zip(ids, timesToLive) {
+            // A renewal is pending while the lease's revocation, or the cancellation of its checkpoint, goes through
+            // the log. Later renewals wait too, because the responses must keep their order.
             if seconds == LeaderRequest.pendingRenewal { break }
             respondedCount += 1
             let response = LeaseKeepAliveResponse(header: headers.current, id: id, timeToLiveSeconds: seconds)

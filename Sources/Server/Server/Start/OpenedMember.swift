@@ -12,7 +12,7 @@ struct OpenedMember {
     let ancestors: [UInt64]
     /// True if this member was restored while the old cluster may keep running; see `StartMarker.beside`.
     let isBeside: Bool
-    /// See `StartFacts.storedAddress`.
+    /// The member's peer URLs according to its store and log. See `StartFacts.storedAddress`.
     let storedAddress: AddressRecord?
     /// See `StartFacts.canBeginRecovery`.
     let canBeginRecovery: Bool

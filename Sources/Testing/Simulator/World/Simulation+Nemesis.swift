@@ -47,6 +47,7 @@ extension Simulation {
         }
     }
 
+    /// The faults that this run allows. A fault that is listed twice is drawn twice as often.
     private var disturbances: [Disturbance] {
         var list: [Disturbance] = []
         if options.crashes { list += [.crash, .crash, .crashAll] }
@@ -126,6 +127,7 @@ extension Simulation {
                 if machine.unreachableSince == nil { machine.unreachableSince = now }
             } else {
                 machine.unreachableSince = nil
+                // The checker forbids an isolated member to raise its term. That does not apply to a reachable member.
                 election.setLonely(machine.id, term: nil)
             }
         }
@@ -148,6 +150,7 @@ extension Simulation {
         }
     }
 
+    /// Delays the messages from one member to some of the others.
     private func clog() {
         guard machines.count > 1 else { return }
 

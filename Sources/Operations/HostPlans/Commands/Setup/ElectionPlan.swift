@@ -12,7 +12,7 @@ package struct ElectionPlan {
     }
 
     package let choice: Elections.Choice?
-    /// The timers of the components that the user has left to the commands.
+    /// The timers of the components that the user has left to martletctl.
     private var stage: Elections.Timers = .kubernetes
     private let host: HostFacts
     private let peers: [Peer]
@@ -52,7 +52,7 @@ package struct ElectionPlan {
 
     private var goal: Elections.Timers { choice == .patient ? .patient : .kubernetes }
 
-    /// The positions of the components whose timers the commands set.
+    /// The positions of the components whose timers martletctl sets.
     private var managed: [Int] {
         Elections.components.indices.filter { host.k3s.takesElectionTimers(Elections.components[$0]) }
     }

@@ -23,7 +23,7 @@ struct HostGoal {
     let service: Service
     let transfer: ServerTransfer?
     let elections: ElectionPlan
-    /// The shared settings that k3s gets from the commands' file.
+    /// The shared settings that k3s gets from martletctl's file.
     private let k3sSettings: SharedSettings
     /// The files of the inherited settings that this host lacks.
     let newAttachments: [String: String]

@@ -44,7 +44,7 @@ struct MemberSettings {
         own[Settings.peerURL] = peerURL
 
         own.values = own.values.filter { Settings.clusterTimers[$0.key] != $0.value }
-        // If the user has set one of the two timers, the commands' value for the other might not suit it.
+        // If the user has set one of the two timers, martletctl's value for the other might not suit it.
         let hasOwnTimers = host.handMade.contains { file in
             Settings.clusterTimers.keys.contains { file.settings[$0] != nil }
         }

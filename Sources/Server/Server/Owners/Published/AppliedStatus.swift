@@ -10,7 +10,7 @@ package final class AppliedStatus: Sendable {
     package let isJoining: Bool
     /// The bytes that count against the quota, including the history of keys.
     package let liveBytes = Atomic<Int>(0)
-    /// See `ApplyUpkeep.countedBytes`.
+    /// The part of the live bytes that decides whether a write is admitted. See `ApplyUpkeep.countedBytes`.
     package let countedBytes = Atomic<Int>(0)
     /// See `AppliedView`.
     package let noSpaceAlarm = Atomic<Bool>(false)

@@ -7,11 +7,11 @@ package final class DiskStatus: Sendable {
     package let logBusySince = Atomic<UInt64>(0)
     package let isLogFull = Atomic<Bool>(false)
     package let isStoreFull = Atomic<Bool>(false)
-    /// See `StoreTurn.capacityBytes`.
+    /// The store's live bytes at which the disk counts as full. See `StoreTurn.capacityBytes`.
     package let storeCapacityBytes = Atomic<Int>(.max)
     /// True while the store returns space for a call of `Defragment`.
     package let isDefragmenting = Atomic<Bool>(false)
-    /// See `LogTurn.damagedSegment`.
+    /// The newest log segment in which damage was found; 0 for none. See `LogTurn.damagedSegment`.
     package let damagedSegment = Atomic<UInt64>(0)
 
     /// True if the disk of the log or of the store has no room for writes that grow the store.

@@ -14,11 +14,11 @@ package final class RaftStatus: Sendable {
     /// Set when this member is the only voter, leads, and has applied all entries from before its term. It then serves
     /// linearizable reads from the published state, without a ReadIndex round.
     package let servesReadsLocally = Atomic<Bool>(false)
-    /// See `RaftView.awaitsApplied`.
+    /// True if the replica must be told of each applied entry at once. See `RaftView.awaitsApplied`.
     let awaitsApplied = Atomic<Bool>(false)
     /// The last committed entry, which an offered snapshot is compared with.
     let committed = Mutex(EntryID.zero)
-    /// See `RaftView.hasConfirmedLeader`.
+    /// True if the leader echoes this process's nonce. See `RaftView.hasConfirmedLeader`.
     let hasConfirmedLeader = Atomic<Bool>(false)
     /// See `RaftView.isRecovering` and `RaftView.isEmpty`.
     let isRecovering = Atomic<Bool>(false)
