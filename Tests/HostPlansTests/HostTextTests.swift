@@ -17,6 +17,7 @@ import Testing
         let settings = Settings(["A": "/mnt/my  nas/it's \"here\"\\", "B": "x=y#z"])
         #expect(Settings(text: settings.text) == settings)
         #expect(Settings(text: "#A=1\n B = 'two' \r\nB2=1\nB2=2\n").values == ["B": "two", "B2": "2"])
+        #expect(Settings(text: "A=one\\\\\nB=2\n").values == ["A": "one\\", "B": "2"])
     }
 
     @Test func aRecoveryFileKeepsAllFields() {

@@ -68,14 +68,15 @@ package struct Settings: Equatable, Sendable {
     package func overridden(by other: Settings) -> Settings { Settings(values.merging(other.values) { $1 }) }
 
     /// The assignments of a unit or an environment file, with their values as they are written. A backslash at the end
-    /// of a line continues it. Source: systemd.syntax(7).
+    /// of a line continues it, unless it is escaped. Source: systemd.syntax(7).
     package static func assignments(in text: String) -> [(name: String, value: String)] {
         var lines: [String] = []
         var continues = false
         for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(\.trimmed) {
             if line.hasPrefix("#") || line.hasPrefix(";") { continue }
             let start = continues ? lines.removeLast() + " " : ""
-            continues = line.hasSuffix("\\")
+            let trailingBackslashes = line.reversed().prefix { $0 == "\\" }.count
+            continues = !trailingBackslashes.isMultiple(of: 2)
             lines.append(start + String(line.dropLast(continues ? 1 : 0)))
         }
 
