@@ -103,10 +103,10 @@ import Testing
 
     @Test func lonelyMemberRaisesItsTerm() throws {
         var checker = ElectionChecker()
-        checker.setLonely(one, term: Term(3))
+        checker.setIsolated(one, term: Term(3))
         _ = try checker.check(one, term: Term(3), isLeader: false)
         #expect(throws: Violation.self) { try checker.check(one, term: Term(4), isLeader: false) }
-        checker.setLonely(one, term: nil)
+        checker.setIsolated(one, term: nil)
         _ = try checker.check(one, term: Term(4), isLeader: false)
     }
 

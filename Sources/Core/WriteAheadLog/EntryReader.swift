@@ -79,7 +79,7 @@ package struct EntryReader: Sendable {
     private func makeReader(of source: Source, open: Open?) throws(WALError) -> SegmentReader {
         do throws(IOError) {
             let file = if let open { try open(source.path) } else { try fileSystem.open(source.path, .readOnly) }
-            return SegmentReader(file, size: source.end, salt: source.salt, knownEnd: source.lastPage)
+            return SegmentReader(file, size: source.end, salt: source.salt, lastBytes: source.lastPage)
         } catch {
             if error.isDamage { throw WALError(.failed, "the segment cannot be read", file: source.path, cause: error) }
 

@@ -19,19 +19,19 @@ final class SegmentReader {
     let size: Int
     private let salt: UInt32
     private let windowBytes: Int
-    private let knownEnd: Bytes
+    private let lastBytes: Bytes
     private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var windowStart = 0
     private var windowCount = 0
 
-    /// - Parameter knownEnd: A copy of the last bytes before `size`. The file contains them too, but reading their page
+    /// - Parameter lastBytes: A copy of the last bytes before `size`. The file contains them too, but reading their page
     ///   from the file would make the next append wait.
-    init(_ file: any File, size: Int, salt: UInt32, windowBytes: Int = 256 << 10, knownEnd: Bytes = Bytes()) {
+    init(_ file: any File, size: Int, salt: UInt32, windowBytes: Int = 256 << 10, lastBytes: Bytes = Bytes()) {
         self.file = file
         self.size = size
         self.salt = salt
         self.windowBytes = windowBytes
-        self.knownEnd = knownEnd
+        self.lastBytes = lastBytes
     }
 
     deinit { buffer.deallocate() }
@@ -76,16 +76,16 @@ final class SegmentReader {
         windowCount = 0
         windowStart = offset
 
-        let knownStart = size - knownEnd.count
-        let fileCount = min(wanted, max(0, knownStart - offset))
+        let lastBytesStart = size - lastBytes.count
+        let fileCount = min(wanted, max(0, lastBytesStart - offset))
         if fileCount > 0 {
             windowCount = try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<fileCount]), at: offset)
         }
         guard windowCount == fileCount, fileCount < wanted else { return }
 
         let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[fileCount..<wanted])
-        let first = offset + fileCount - knownStart
-        knownEnd.withUnsafeBytes {
+        let first = offset + fileCount - lastBytesStart
+        lastBytes.withUnsafeBytes {
             rest.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[first..<first + rest.count]))
         }
         windowCount = wanted

@@ -47,7 +47,7 @@ struct ClientListeners {
         let metrics = ports.metrics
         let collector = MetricsCollector(
             configuration: configuration, stateMachine: stateMachine, peers: peers, status: status, metrics: metrics,
-            logQueue: context.logQueue, carry: ports.carry)
+            logQueue: context.logQueue, retained: ports.retained)
 
         // The ID of a cluster's first request becomes its bootstrap ID. A machine without a clock battery boots with
         // the same time again and again, so the clock could give two clusters the same bootstrap ID.
@@ -82,7 +82,7 @@ struct ClientListeners {
             servers: [server],
             watches: loops.map { loop in { loop.eventLoop.submit { loop.value.watches.counters } } })
         // After a restart, the first collection of the metrics shows which counters were reset.
-        if ports.carry.beginAnew() { await collector.refresh() }
+        if ports.retained.beginAnew() { await collector.refresh() }
 
         for (slot, loop) in zip(ports.slots, loops) {
             try await loop.eventLoop.submit {

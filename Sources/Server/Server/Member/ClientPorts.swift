@@ -13,7 +13,7 @@ final class ClientPorts: Sendable {
     let group: MultiThreadedEventLoopGroup
     let server: GRPCServer
     let metrics = ServerMetrics()
-    let carry: RetainedCounters
+    let retained: RetainedCounters
     /// In order of loop index.
     let slots: [NIOLoopBound<LoopSlot>]
 
@@ -26,11 +26,12 @@ final class ClientPorts: Sendable {
     init(
         _ configuration: ServerConfiguration, flags: CheckedFlags, group: MultiThreadedEventLoopGroup, logger: Logger
     ) async throws {
-        let carry = RetainedCounters()
+        let retained = RetainedCounters()
         var slots: [NIOLoopBound<LoopSlot>] = []
         for loop in group.makeIterator() {
             let slot = loop.submit {
-                NIOLoopBound(LoopSlot(eventLoop: loop, configuration: configuration, carry: carry), eventLoop: loop)
+                NIOLoopBound(
+                    LoopSlot(eventLoop: loop, configuration: configuration, retained: retained), eventLoop: loop)
             }
             slots.append(try await slot.get())
         }
@@ -49,7 +50,7 @@ final class ClientPorts: Sendable {
             })
 
         self.group = group
-        self.carry = carry
+        self.retained = retained
         self.slots = slots
         self.configuration = configuration
         self.logger = logger

@@ -26,7 +26,7 @@ final class LoopSlot: RPCDispatcher {
 
     private let eventLoop: any EventLoop
     private let access: HTTPAccess
-    private let carry: RetainedCounters
+    private let retained: RetainedCounters
     /// The time for which a request is held. It equals the timeout of clients' requests.
     private let holdTimeout: TimeAmount
     private var makeResponder: Responders?
@@ -36,9 +36,9 @@ final class LoopSlot: RPCDispatcher {
     private var arrivals = 0
     private var heldBytes = 0
 
-    init(eventLoop: any EventLoop, configuration: ServerConfiguration, carry: RetainedCounters) {
+    init(eventLoop: any EventLoop, configuration: ServerConfiguration, retained: RetainedCounters) {
         self.eventLoop = eventLoop
-        self.carry = carry
+        self.retained = retained
         access = HTTPAccess(configuration)
         holdTimeout = .milliseconds(5000 + 2 * Int64(configuration.electionMilliseconds))
     }
@@ -157,7 +157,7 @@ final class LoopSlot: RPCDispatcher {
         switch request.path.split(separator: "/").first {
         case "metrics":
             return HTTPResponse(
-                status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: carry.pageBetweenMembers)
+                status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: retained.pageBetweenMembers)
         case "livez":
             return HTTPResponse(status: 200, text: query.has("verbose") ? "[+]serializable_read ok\nok\n" : "ok\n")
         case "readyz":
@@ -170,7 +170,7 @@ final class LoopSlot: RPCDispatcher {
                 text: HTTPEndpoints.healthText(isHealthy ? nil : Self.reason))
         case "console", "version":
             // A repair can take longer than a request is held.
-            guard let repair = carry.repair.withLock({ $0 }) else { return nil }
+            guard let repair = retained.repair.withLock({ $0 }) else { return nil }
             let progress =
                 repair.obstacle.map { "but \($0)" } ?? "and has received \(Wording.bytes(repair.receivedBytes))"
             return HTTPResponse(status: 503, text: "\(PeerRepair.answer), \(progress).\n")

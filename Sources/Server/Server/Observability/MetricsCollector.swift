@@ -18,7 +18,7 @@ protocol MetricsSection: Sendable {
 final class MetricsCollector: Sendable {
     private let sections: [any MetricsSection]
     private let transport: TransportMetrics
-    private let carry: RetainedCounters
+    private let retained: RetainedCounters
     private let sources = Mutex<Sources?>(nil)
     private let requests = Mutex(Requests())
 
@@ -38,9 +38,9 @@ final class MetricsCollector: Sendable {
 
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, peers: PeerNetwork, status: MemberStatus,
-        metrics: ServerMetrics, logQueue: LogQueue, carry: RetainedCounters
+        metrics: ServerMetrics, logQueue: LogQueue, retained: RetainedCounters
     ) {
-        self.carry = carry
+        self.retained = retained
         let member = stateMachine.identity.memberID
         sections = [
             MemberMetrics(
@@ -119,7 +119,7 @@ final class MetricsCollector: Sendable {
         addWatch(watch, to: &page)
         transport.add(counters, clientBytes: clientBytes, to: &page)
         ProcessNumbers.current().add(to: &page)
-        return carry.continuing(page).text
+        return retained.continuing(page).text
     }
 
     private func addWatch(_ watch: WatchCounters, to page: inout MetricsPage) {

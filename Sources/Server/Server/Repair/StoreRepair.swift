@@ -57,9 +57,9 @@ final class StoreRepair: AbsentMember {
     /// - Returns: false if no transfer has begun in that time. The store is then unchanged.
     func run(reason: String, patience: TimeAmount?, tls: PeerTLS, _ ports: ClientPorts) async throws -> Bool {
         let group = ports.group
-        let carry = ports.carry
-        carry.repair.withLock { $0 = RepairProgress() }
-        defer { carry.repair.withLock { $0 = nil } }
+        let retained = ports.retained
+        retained.repair.withLock { $0 = RepairProgress() }
+        defer { retained.repair.withLock { $0 = nil } }
         logger.error("repairing the store from another member", metadata: ["reason": "\(reason)"])
 
         let files = SystemFileSystem()
@@ -79,7 +79,7 @@ final class StoreRepair: AbsentMember {
         let outcome: Result<LogIndex, StartError>?
         do {
             _ = try await PeerSide.start(peers)
-            outcome = await fetch(from: peers, patience: patience, carry)
+            outcome = await fetch(from: peers, patience: patience, retained)
         } catch { outcome = .failure(error) }
         await peers.stop()
         guard let index = try outcome?.get() else { return false }
@@ -95,7 +95,7 @@ final class StoreRepair: AbsentMember {
     }
 
     /// Asks the peers in turn for their store, until the repair has an outcome. Returns nil after the timeout.
-    private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ carry: RetainedCounters) async -> Result<
+    private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ retained: RetainedCounters) async -> Result<
         LogIndex, StartError
     >? {
         let start = NIODeadline.now()
@@ -112,7 +112,9 @@ final class StoreRepair: AbsentMember {
             if let outcome = current.outcome { return outcome }
 
             let obstacle = current.receivedBytes == nil ? IncomingStore.obstacle(configuration.layout) : nil
-            carry.repair.withLock { $0 = RepairProgress(receivedBytes: current.receivedBytes ?? 0, obstacle: obstacle) }
+            retained.repair.withLock {
+                $0 = RepairProgress(receivedBytes: current.receivedBytes ?? 0, obstacle: obstacle)
+            }
             if now >= nextReport {
                 nextReport = now + Self.reportInterval
                 if let bytes = current.receivedBytes {

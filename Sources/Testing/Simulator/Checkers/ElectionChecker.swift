@@ -36,5 +36,5 @@ package struct ElectionChecker {
     }
 
     /// Marks a member that no message can reach, with its current term. Nil removes the mark.
-    package mutating func setLonely(_ member: MemberID, term: Term?) { isolatedTerms[member] = term }
+    package mutating func setIsolated(_ member: MemberID, term: Term?) { isolatedTerms[member] = term }
 }

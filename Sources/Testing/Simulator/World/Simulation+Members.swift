@@ -389,13 +389,13 @@ extension Simulation {
     /// term.
     private func noteIsolation(_ machine: Machine, _ replica: Replica) {
         // A restarted member is the sole voter again until it applies the addition of the second one.
-        if replica.isSoleVoter { election.setLonely(machine.id, term: nil) }
+        if replica.isSoleVoter { election.setIsolated(machine.id, term: nil) }
         guard let since = machine.unreachableSince, options.preVote, !replica.isSoleVoter,
             now > since + 6 * Duration.second
         else { return }
 
         machine.unreachableSince = nil
-        election.setLonely(machine.id, term: replica.term)
+        election.setIsolated(machine.id, term: replica.term)
     }
 
     /// Checks the revision and the hash of a store at its applied index.

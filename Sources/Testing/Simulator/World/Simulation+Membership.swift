@@ -179,6 +179,6 @@ extension Simulation {
 
         machine.die(losesPower: false)
         machine.status = .removed
-        election.setLonely(machine.id, term: nil)
+        election.setIsolated(machine.id, term: nil)
     }
 }

@@ -128,7 +128,7 @@ extension Simulation {
             } else {
                 machine.unreachableSince = nil
                 // The checker forbids an isolated member to raise its term. That does not apply to a reachable member.
-                election.setLonely(machine.id, term: nil)
+                election.setIsolated(machine.id, term: nil)
             }
         }
     }
