@@ -13,7 +13,6 @@ class Manuals(Case):
         names = ["backups", "certificates", "full-store", "k3s-upgrade", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
-        guides += ["docs/reference/backups-by-hand.md"]
         guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "helm", "install", "statefulset"]]
         untested = [(path, heading) for path in ["README.md", "docs/reference/objects.md", *guides]
                     for heading, commands in sections(path).items()

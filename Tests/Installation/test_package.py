@@ -191,7 +191,7 @@ class ThreeHosts(Case):
         self.assertEqual(self.first.run("martletctl get --print-value-only --prefix /upgraded").split(), ["yes"] * 3)
 
     def back_up_by_timer(self):
-        [enable] = blocks("docs/reference/backups-by-hand.md", "Backups by a timer")
+        [enable] = blocks("docs/operating/backups.md", "Backups by a timer")
         host = self.first
         oldest = host.run(enable).split()[0]
         host.run("systemctl is-active martlet-backup.timer; systemctl stop martlet-backup.timer")
@@ -202,8 +202,8 @@ class ThreeHosts(Case):
         self.assertEqual(host.run("ls /var/lib/martlet-backup").split(), kept)
 
     def back_up_and_restore(self):
-        [save] = blocks("docs/reference/backups-by-hand.md", "One backup")
-        restore, start, check = blocks("docs/reference/backups-by-hand.md", "A cluster with your own certificates")
+        [save] = blocks("docs/operating/backups.md", "One backup")
+        restore, start, check = blocks("docs/operating/restore.md", "A cluster with your own certificates")
         self.first.run(save + "martletctl put /state second")
         for host in self.hosts[1:]:
             run(f"cp {self.first.home}/backup {host.home}")

@@ -179,7 +179,7 @@ class TwoServers(HostCase):
 
     def restore_from_third(self) -> None:
         first, second = self.servers
-        [restore] = blocks("docs/operating/two-servers.md", "Restore from the third member")
+        [restore] = blocks("docs/operating/restore.md", "Restore from the third member")
         recovery = (first.home / "martlet-recovery.key").read_text()
         written = first.acknowledged() | second.acknowledged()
         for _ in range(2):

@@ -106,7 +106,7 @@ class Walk(HostCase):
         host = self.first
         self.url, messages = self.listen_for_messages()
         [commands] = blocks(GUIDE, "Set it up")
-        [rehearse] = blocks(GUIDE, "Rehearse a restore")
+        [rehearse] = blocks("docs/operating/restore.md", "Rehearse a restore")
         setup = commands.splitlines()[-1].replace("https://ntfy.example/lab", self.url)
         # The other servers must learn this flag, or they cannot read the Secrets.
         host.install_k3s("--secrets-encryption")
@@ -257,7 +257,7 @@ class Walk(HostCase):
         first.power_off()
         second.install_k3s()
         (second.home / "copy.key").write_text(self.recovery)
-        [restore] = blocks(GUIDE, "Restore on a new machine")
+        [restore] = blocks("docs/operating/restore.md", "Restore on a new machine")
         restore = restore.splitlines()[-1].replace("martlet-recovery.key", "copy.key")
         # The location has the history from before the first restore too, so --yes does not suffice.
         self.assertIn("several histories", self.refused(second, restore + " --yes"))
