@@ -185,6 +185,7 @@ package final class RunningMember: Sendable {
             context.logger.info("applying snapshot", metadata: restartState.snapshotFields)
         }
 
+        restartState.closeStoreOutsideEventLoops()
         await beginStop()
         await listeners.withdraw()
         await owners.stopThreads()

@@ -6,6 +6,7 @@ import MartletPrimitives
 import MartletTransport
 import NIOCore
 import NIOPosix
+import Synchronization
 
 /// The state that one run of the member passes to the next run in the same process.
 package struct RestartState {
@@ -21,6 +22,20 @@ package struct RestartState {
     var snapshotFields: Logger.Metadata = [:]
     /// The old store. This weak reference becomes nil when the store's last reader is released.
     weak var backend: LMDBBackend?
+
+    /// Holds the old store until everybody else has released it. The last release closes the store's file, and an event
+    /// loop must not wait for that.
+    func closeStoreOutsideEventLoops() {
+        guard let backend else { return }
+        let held = Mutex<LMDBBackend?>(backend)
+
+        Task.detached {
+            while !held.withLock({ isKnownUniquelyReferenced(&$0) }) {
+                try? await Task.pause(for: .milliseconds(Self.closingPollMilliseconds))
+            }
+            held.withLock { $0 = nil }
+        }
+    }
 
     /// Waits until the old store is closed, so that its disk space and memory are free before the new one opens. The
     /// caller must have released the member.
