@@ -24,8 +24,8 @@ final class SegmentReader {
     private var windowStart = 0
     private var windowCount = 0
 
-    /// - Parameter lastBytes: A copy of the last bytes before `size`. The file contains them too, but reading their page
-    ///   from the file would make the next append wait.
+    /// - Parameter lastBytes: A copy of the last bytes before `size`. The file contains them too, but reading their
+    ///   page from the file would make the next append wait.
     init(_ file: any File, size: Int, salt: UInt32, windowBytes: Int = 256 << 10, lastBytes: Bytes = Bytes()) {
         self.file = file
         self.size = size

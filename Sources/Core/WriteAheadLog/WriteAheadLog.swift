@@ -12,9 +12,9 @@ package import MartletPrimitives
 // was not appended. A failed write or sync stops the log permanently (`failure`). A batch lies in one segment.
 // A segment is complete and synced before the next one gets its name.
 //
-// An append writes whole blocks, so that the kernel need not read them first (AppendBuffer.swift). It repeats the synced
-// records of its first block byte for byte. The kernel sends whole blocks to the disk in any case, so this exposes no
-// further record to a torn write.
+// An append writes whole blocks, so that the kernel need not read them first (AppendBuffer.swift). It repeats the
+// synced records of its first block byte for byte. The kernel sends whole blocks to the disk in any case, so this
+// exposes no further record to a torn write.
 //
 // FILE FORMAT, version 1. All numbers are little-endian, checksums are CRC-32C. The log is a directory of segments
 // named `SEQUENCE-FIRSTINDEX.wal`, whose sequences have no gap. `next.spare` is prepared as the next segment and holds

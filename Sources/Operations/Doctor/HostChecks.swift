@@ -4,8 +4,8 @@ import MartletHostPlans
 import MartletTransport
 
 /// The rules for what a store under Kubernetes needs besides running: backups, closed ports, the start at boot, and a
-/// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they are
-/// notes, because the operator may have other means, and scripts rely on the exit code.
+/// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they
+/// are notes, because the operator may have other means, and scripts rely on the exit code.
 struct HostChecks {
     static let rules: [Rule] =
         [.noBackup, .openPort, .notEnabled, .k3sElsewhere, .electionsOff] + ServerCheck.rules + LocationChecks.rules
