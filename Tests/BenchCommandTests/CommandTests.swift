@@ -94,6 +94,26 @@ struct CommandTests {
         }
     }
 
+    @Test("a run whose store crashes prints its report, and fails")
+    func crashedStore() async throws {
+        try await withServer { server in
+            let client = try server.client()
+            let report = server.folder.path("report")
+            let bench = try ChildProcess(
+                [
+                    try Binaries.martlet() + "-bench", "put", "--endpoints", server.endpoint, "--duration", "5s",
+                    "--warm-up", "0s", "--conns", "1", "--clients", "1", "--rate", "100", "--json",
+                ], output: report, errors: server.folder.path("errors"))
+
+            try await eventually("the run writes") { try await client.list("/martlet-bench/").count > 1 }
+            await client.close()
+            await server.killHard()
+
+            #expect(await bench.wait(atMost: .seconds(60)) == 1)
+            #expect(Shell.read(report).contains("the workload's keys were not removed"))
+        }
+    }
+
     @Test("an interrupted run removes its keys", .timeLimit(.minutes(2)), arguments: [SIGINT, SIGTERM])
     func interrupt(signal: Int32) async throws {
         try await withServer { server in

@@ -118,14 +118,18 @@ struct LoadOptions<Defaults: LoadDefaults>: ParsableArguments {
         removesKeys: Bool, _ workload: (BenchTarget) async throws(CommandError) -> BenchReport
     ) async throws(CommandError) {
         let target = try target()
-        let report: BenchReport
+        var report: BenchReport
         do throws(CommandError) { report = try await workload(target) } catch {
             if removesKeys { try? await SimpleWorkloads.removeKeys(target) }
             Interruption.endIfRaised()
             throw error
         }
 
-        if removesKeys { try await SimpleWorkloads.removeKeys(target) }
+        do throws(CommandError) {
+            if removesKeys { try await SimpleWorkloads.removeKeys(target) }
+        } catch {
+            report.addFailedCleanUp(error)
+        }
         Interruption.endIfRaised()
 
         Output.write(Array((json ? report.json.prettyPrinted + "\n" : report.text()).utf8))

@@ -41,6 +41,11 @@ struct BenchReport: Sendable {
     /// The reasons why the run failed; empty after a successful run.
     var failures: [String] = []
 
+    /// A store that crashes under the load also fails the clean-up. The user still needs the run's figures and errors.
+    mutating func addFailedCleanUp(_ error: CommandError) {
+        failures.append("the workload's keys were not removed: \(error.message)")
+    }
+
     /// Calls per second.
     var throughput: Double { seconds > 0 ? Double(result.calls) / seconds : 0 }
 

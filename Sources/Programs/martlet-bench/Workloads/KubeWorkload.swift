@@ -46,14 +46,19 @@ struct KubeWorkload: Sendable {
             return source
         }
 
-        let report: BenchReport
+        var report: BenchReport
         do throws(CommandError) {
             report = try await measure(harness, settings, sources, collector, after: revision)
         } catch {
             try? await removeKeys(of: sources, harness)
             throw error
         }
-        try await removeKeys(of: sources, harness)
+
+        do throws(CommandError) {
+            try await removeKeys(of: sources, harness)
+        } catch {
+            report.addFailedCleanUp(error)
+        }
         return report
     }
 
