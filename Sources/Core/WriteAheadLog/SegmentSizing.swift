@@ -4,8 +4,7 @@
 struct SegmentSizing {
     /// The size of a segment when space is plentiful; a multiple of 4096.
     let usual: Int
-    /// The smallest segment. A segment is larger only for a large batch, and smaller only when not even this much space
-    /// is free.
+    /// The smallest size that `segment(free:)` returns. A segment is smaller only if the disk has no room for it.
     let least: Int
     /// The space that the log leaves to others, above all to the store, when it reserves a segment in advance.
     let reserve: Int

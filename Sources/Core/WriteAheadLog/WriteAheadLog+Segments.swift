@@ -49,8 +49,9 @@ extension WriteAheadLog {
         segments[segments.count - 1].size - offset + (spare.map { $0.size - SegmentHeader.bytes } ?? 0)
     }
 
-    /// The size of the smallest segment in bytes. On a full disk, the member refuses writes when less than this is
-    /// reserved, so that room remains for the entries that cannot be refused.
+    /// The usual minimum size of a segment in bytes. A segment is smaller only if the disk has no room for this size.
+    /// On a full disk, the member refuses writes when less than this is reserved, so that room remains for the entries
+    /// that cannot be refused.
     package var segmentBytesMin: Int { sizing.least }
 
     /// The free space of the file system in bytes. If it is unknown, `Int.max`, so that the log tries to write.

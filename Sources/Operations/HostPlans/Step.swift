@@ -45,7 +45,7 @@ package enum Step: Equatable, Sendable {
     /// Writes a file that only root can read, unless the file exists.
     case install(path: String, [UInt8])
     case makeDirectory(String)
-    /// Brings this server's record in the store up to date.
+    /// Saves this server's current k3s settings and files in the store.
     case recordServer
     case importSQLite
     /// Records in a new store that the earlier backup histories were abandoned on purpose, so that the doctor does not

@@ -51,7 +51,7 @@ package struct SavedSnapshot {
     ///
     /// - Parameters:
     ///   - name: Stands for the store in errors.
-    ///   - memberID: A restore needs it to tell whose alarms it inherits.
+    ///   - memberID: The member that owns the store. A restore drops CORRUPT alarms that name another member.
     package init(
         _ source: any Backend, named name: String, clusterID: UInt64, memberID: MemberID,
         progress: @escaping TransferProgress

@@ -23,10 +23,12 @@ package struct DataLayout: Sendable {
     /// The log's directory without `--wal-dir`.
     package var defaultLog: String { member + "/wal" }
 
-    // Versions 0.1 and 0.2 keep their files at these paths. In this layout they lead into `member`.
+    // Versions 0.1 and 0.2 keep their files at these paths. In the current layout, the paths of the store, the damage
+    // marker and the log are symlinks into `member`.
     package var earlierSnap: String { directory + "/store" }
     package var earlierStore: String { earlierSnap + "/data.mdb" }
     package var earlierDamageMarker: String { earlierSnap + "/damaged" }
+    /// Marks an unfinished restore. The current version keeps its `ReplacementJournal` in this file.
     package var earlierRestorePart: String { directory + "/restore.part" }
     package var earlierLog: String { directory + "/wal" }
 }

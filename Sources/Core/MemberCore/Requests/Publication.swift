@@ -26,7 +26,7 @@ package struct Publication {
     private let clientURLs: [String]
     private let key: [UInt8]
 
-    /// - Parameter key: see `ClusterMember.key`.
+    /// - Parameter key: The SHA-256 of the member's public key. It is empty unless the cluster has its own CA.
     package init(stateMachine: StateMachine, name: String, clientURLs: [String], key: [UInt8] = []) {
         self.stateMachine = stateMachine
         self.name = name

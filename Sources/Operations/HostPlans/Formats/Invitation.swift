@@ -31,7 +31,7 @@ package struct Invitation: Equatable, Sendable {
     package var settings = Settings()
     /// The Kubernetes cluster in the store; nil in a code of 0.5.0.
     package var cluster: ClusterFacts?
-    /// The outline of the inviting server's record; nil if k3s has not run yet.
+    /// The outline of the inviting server's saved k3s settings; nil if k3s has not run yet.
     package var server: ServerRecord?
     /// See `hint(of:)`; nil while the store has no data of k3s.
     package var tokenHint: String?

@@ -106,7 +106,7 @@ package struct SharedSettings: Equatable, Sendable {
         return "\(key) is \(text(self)) here, and \(text(other)) \(origin)"
     }
 
-    /// The names for a plan, with the values that are neither long nor secret.
+    /// Lists the settings for a plan's summary. It omits the values of component arguments and of the agent token.
     var summary: String {
         let words = entries.sorted { $0.key < $1.key }.map { key, value in
             key.contains("=") || key == Self.agentToken ? key : "\(key)=\(value)"
@@ -152,7 +152,7 @@ extension K3sFacts {
         setting.isOwn && setting.origin.hasSuffix("/martlet-shared.yaml")
     }
 
-    /// The settings for the server's record.
+    /// The k3s settings that this server saves in the store. See `ServerRecord`.
     package var recordedSettings: [String: [String]] {
         combined { !$0.isOwn || isOfSharedFile($0) }.filter { !["token", "token-file", "config"].contains($0.key) }
     }

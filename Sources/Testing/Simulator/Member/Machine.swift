@@ -61,7 +61,7 @@ final class Machine {
     var hasInjectedFault = false
     /// The flipped bit in the log; nil if there is none since the last start.
     var logDamage: LogDamage?
-    /// True if a bit of a stored record has flipped.
+    /// True if a bit of a value in the store has flipped.
     var isRecordFlipped = false
     /// Records that the planted bug `trust-records` serves with a flipped bit.
     let flippedRecords = FlippedRecords()

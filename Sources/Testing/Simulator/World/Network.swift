@@ -10,7 +10,7 @@ struct Envelope {
     var message: Message
 }
 
-/// The behaviour of the network without faults. Odds are "one in N"; 0 means never.
+/// The delays, losses and duplicates that occur even without an injected fault. Odds are "one in N"; 0 means never.
 struct NetworkOptions: Sendable {
     var delayNanosecondsMin: UInt64 = 100_000
     var delayNanosecondsMax: UInt64 = 2_000_000
@@ -34,7 +34,7 @@ struct Network {
     /// The time before which a link loses everything, because its connection is not open yet.
     private var closedUntil: [[UInt64]]
     private var random: PRNG
-    /// True after the safety phase. Nothing is lost, duplicated or delayed any more.
+    /// True after the safety phase. Random losses, duplicates and long delays stop, but ordinary delays remain.
     var isCalm = false
     /// For a planted bug: proposals may arrive twice.
     var doublesProposals = false

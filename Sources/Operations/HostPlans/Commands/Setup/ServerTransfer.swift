@@ -1,4 +1,4 @@
-/// Gives this host the settings and files in a server's record. It overwrites no file, and installs no binary.
+/// Gives this host the k3s settings and files that a server has saved. It overwrites no file, and installs no binary.
 struct ServerTransfer {
     private static let directories = "/etc/martlet/servers/"
 
