@@ -15,7 +15,7 @@ import Testing
         /// Returns the first lines of the new messages.
         mutating func run(_ findings: Finding..., change: (inout Verdict.Coverage) -> Void = { _ in }) -> [String] {
             var verdict = Verdict(findings: findings)
-            verdict.coverage = Verdict.Coverage(isWhole: true)
+            verdict.coverage = Verdict.Coverage(hasLeader: true)
             change(&verdict.coverage)
             now += 120
             return ledger.note(verdict, ignoring: ignored, host: "h", now: now, patience: 180).map {
@@ -74,7 +74,7 @@ import Testing
         _ = timer.announce(low)
         for _ in 0..<5 {
             let messages = timer.run { coverage in
-                coverage.isWhole = reason != 0
+                coverage.hasLeader = reason != 0
                 coverage.silentNames = reason == 1 ? ["pi1"] : []
                 coverage.skippedRules = reason == 2 ? [.diskSpace] : []
             }

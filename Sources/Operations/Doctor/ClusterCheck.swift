@@ -122,9 +122,9 @@ package struct ClusterCheck {
         }
 
         // Without a leader, reads would only wait for their timeout.
-        verdict.coverage.isWhole = !verdict.findings.contains { $0.isOf(.quorumLost) || $0.isOf(.noLeader) }
+        verdict.coverage.hasLeader = !verdict.findings.contains { $0.isOf(.quorumLost) || $0.isOf(.noLeader) }
         verdict.coverage.silentNames = cluster.members.filter { !$0.responds }.map(\.title)
-        if verdict.coverage.isWhole {
+        if verdict.coverage.hasLeader {
             do { try await checkKubernetes(fetched, &verdict) } catch {
                 let rules = [ObjectCheck.rule] + VolatileCheck.rules + HostChecks.rules
                 verdict.skip(rules, "whether an API server can decode its objects (\(error))")

@@ -27,18 +27,18 @@ package struct SetupCheck {
         guard own.record != nil else { return }
         let host: HostFacts? = try? HostInspector.files(root: own.root)
         if let finding = host.flatMap(Self.editedBackups) { verdict.add([finding]) }
-        if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole) }) {
+        if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.hasLeader) }) {
             // The lost address causes the other findings, whose remedies would mislead, so it comes before them.
             verdict.findings.insert(
-                finding, at: verdict.coverage.isWhole ? verdict.findings.count { $0.severity == .critical } : 0)
+                finding, at: verdict.coverage.hasLeader ? verdict.findings.count { $0.severity == .critical } : 0)
         }
 
         let isWanted = own.k3s != nil && ServiceSettings.isEnabled(Unit.k3s.rawValue, root: own.root)
-        if isWanted, verdict.coverage.isWhole, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
+        if isWanted, verdict.coverage.hasLeader, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
             verdict.add([Self.k3sDown])
         }
 
-        if let host, host.files[.metricsSocket] != nil, verdict.coverage.isWhole {
+        if let host, host.files[.metricsSocket] != nil, verdict.coverage.hasLeader {
             let isListening = (try? UnitState(.metricsSocket))?.isActive != false
             verdict.add([Self.metricsPort(of: host, isListening: isListening)].compactMap { $0 })
         }

@@ -15,7 +15,7 @@ package struct Verdict: Report {
 
     struct Coverage: Sendable {
         /// True if the cluster has a leader, so that all rules could apply.
-        var isWhole = false
+        var hasLeader = false
         var silentNames: [String] = []
         var skippedRules: Set<Rule> = []
     }

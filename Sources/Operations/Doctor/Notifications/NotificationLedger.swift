@@ -81,7 +81,7 @@ struct NotificationLedger: Report, Equatable {
         _ verdict: Verdict, ignoring ignored: Set<String>, host: String, now: Double, patience: Double
     ) -> [String] {
         let coverage = verdict.coverage
-        if coverage.isWhole, !coverage.skippedRules.contains(ObjectCheck.rule) { lastScan = now }
+        if coverage.hasLeader, !coverage.skippedRules.contains(ObjectCheck.rule) { lastScan = now }
 
         let findings = verdict.findings.filter(Self.needsNotification)
         entries.removeAll { ignored.contains($0.rule) }
@@ -141,6 +141,6 @@ struct NotificationLedger: Report, Equatable {
 extension Verdict.Coverage {
     /// True if the verdict would have the entry's finding if that were still there.
     fileprivate func covers(_ entry: NotificationLedger.Entry) -> Bool {
-        isWhole && !skippedRules.contains { $0.rawValue == entry.rule } && !silentNames.contains(entry.member)
+        hasLeader && !skippedRules.contains { $0.rawValue == entry.rule } && !silentNames.contains(entry.member)
     }
 }

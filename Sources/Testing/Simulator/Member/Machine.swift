@@ -62,7 +62,7 @@ final class Machine {
     /// The flipped bit in the log; nil if there is none since the last start.
     var logDamage: LogDamage?
     /// True if a bit of a value in the store has flipped.
-    var isRecordFlipped = false
+    var hasCorruptValue = false
     /// Records that the planted bug `trust-records` serves with a flipped bit.
     let flippedRecords = FlippedRecords()
     /// True if damaged data prevents every start. The operator replaces the member.
@@ -117,7 +117,7 @@ final class Machine {
 
     func replaceStore(by store: MemoryBackend) {
         backend = store
-        isRecordFlipped = false
+        hasCorruptValue = false
         needsRepair = false
         wrongSince = nil
         flippedRecords.bytes = [:]

@@ -340,7 +340,7 @@ extension Simulation {
         for at in Set([0, max(1, history.model.compactRevision)]).sorted() {
             let outcome = try read(all, at, driver)
             // The member refuses to serve the damaged record, and will stop when it checks that record.
-            if case .broken = outcome, machine.isRecordFlipped { return }
+            if case .broken = outcome, machine.hasCorruptValue { return }
             guard case .rows(let rows, let revision) = outcome else {
                 throw Violation("contents", "member \(machine.id.rawValue) refuses to read at \(at)")
             }

@@ -60,7 +60,7 @@ extension Simulation {
 
     /// Returns whether the member has no damage of any kind, and none is planned for it.
     func isSound(_ machine: Machine) -> Bool {
-        !machine.isBroken && machine.logDamage == nil && !machine.isRecordFlipped && machine.wrongSince == nil
+        !machine.isBroken && machine.logDamage == nil && !machine.hasCorruptValue && machine.wrongSince == nil
             && machine.driver?.alter == nil && !isNamed(machine.id) && !machine.hasLostLog && !machine.needsRepair
     }
 
@@ -128,7 +128,7 @@ extension Simulation {
             }
 
             counters.recordFlips += 1
-            machine.isRecordFlipped = true
+            machine.hasCorruptValue = true
             trace.note(.damage, time: now, member: machine.index, UInt64(revision.main), UInt64(byte), 0, "record")
             return
         }
@@ -164,7 +164,7 @@ extension Simulation {
     func isRefusal(of machine: Machine, _ error: any Error) -> Bool {
         let text = "\(error)"
         if !options.repairs, let damage = machine.logDamage, text.contains(damage.path) { return true }
-        return machine.isRecordFlipped && text.contains("is damaged")
+        return machine.hasCorruptValue && text.contains("is damaged")
     }
 
     /// Ends the process. The member repairs its store, or the operator replaces it.
@@ -195,7 +195,7 @@ extension Simulation {
         }
 
         // If every record is sound, the damaged one was removed by a compaction, or replaced with the store.
-        if opening.isVerified, options.bug != .trustRecords { machine.isRecordFlipped = false }
+        if opening.isVerified, options.bug != .trustRecords { machine.hasCorruptValue = false }
     }
 
     /// Runs `StartComparison` with the reachable members. Returns true if the process must end.

@@ -121,7 +121,7 @@ extension Simulation {
     /// Ends a process that stops itself because of a disk error.
     func stop(_ machine: Machine, _ reason: MemberStop) throws(Violation) {
         trace.note(.stop, time: now, member: machine.index, UInt64(machine.incarnation))
-        guard machine.hasInjectedFault || machine.isDiskFull || machine.isRecordFlipped else {
+        guard machine.hasInjectedFault || machine.isDiskFull || machine.hasCorruptValue else {
             throw Violation("stop", "member \(machine.id.rawValue) stops without a fault: \(reason)")
         }
 

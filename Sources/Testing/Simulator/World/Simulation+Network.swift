@@ -185,7 +185,7 @@ extension Simulation {
 
         let next: Bytes?
         do { next = isBroken ? nil : try transfer.writer.nextChunk() } catch {
-            guard sender.isRecordFlipped else {
+            guard sender.hasCorruptValue else {
                 throw Violation("snapshot", "an undamaged store cannot be read: \(error)")
             }
             return fail(number)

@@ -59,7 +59,7 @@ extension Simulation {
 
         return configurations.allSatisfy { state in
             let intact = state.voters.compactMap { machine($0) }.filter { machine in
-                let isUndamaged = !machine.hasLostLog && !machine.needsRepair && !machine.isRecordFlipped
+                let isUndamaged = !machine.hasLostLog && !machine.needsRepair && !machine.hasCorruptValue
                 return isUndamaged && (machine.status != .removed || !hasDamagedMember)
             }
             return intact.count > state.voters.count / 2
@@ -141,7 +141,7 @@ extension Simulation {
         guard let rules = try? RepairRules(logDirectory: Machine.logDirectory, machine.fileSystem) else { return false }
 
         let donor = machines[random.next(in: 0..<machines.count)]
-        guard donor.status == .running, donor.wrongSince == nil, !donor.isRecordFlipped,
+        guard donor.status == .running, donor.wrongSince == nil, !donor.hasCorruptValue,
             !network.isCut(from: donor.index, to: machine.index), let reader = try? donor.backend.makeReader()
         else { return false }
 

@@ -147,6 +147,6 @@ extension Machine {
     /// The reason for this start. A store with a wrong state opens without an error, so only the previous run can
     /// report that it needs a repair.
     fileprivate var reasonToStart: StartFacts.PreviousRun {
-        needsRepair && (wrongSince != nil || !isRecordFlipped) ? .storeDiffers : previousRun
+        needsRepair && (wrongSince != nil || !hasCorruptValue) ? .storeDiffers : previousRun
     }
 }
