@@ -20,7 +20,7 @@ enum MaintenanceCases {
                 + "the rest [rpc.proto, Maintenance.Snapshot]", body: snapshot),
         Case(
             "maintenance", "snapshot-under-load",
-            doc: "Writes go on while a snapshot is sent [op-guide/recovery]"
+            doc: "A snapshot completes under write load, and writes succeed afterwards [op-guide/recovery]"
         ) { context in
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 3) }
@@ -59,7 +59,7 @@ enum MaintenanceCases {
         },
         Case(
             "maintenance", "same-hash-on-all-members",
-            doc: "HashKV of one revision is the same on every member, also under load [rpc.proto, Maintenance.HashKV]",
+            doc: "HashKV of one revision is the same on every member after many writes [rpc.proto, Maintenance.HashKV]",
             needs: [.cluster]
         ) { context in
             let load = WriteLoad(context)
