@@ -119,6 +119,16 @@ import Testing
         #expect(lines == 50)
         #expect(log.shouldLog("stranger", "x", now: now + .seconds(11)))
     }
+
+    @Test func aFailureBeyondTheLimitIsLoggedLater() {
+        let log = ReasonLog()
+        let now = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
+        for number in 0..<50 { #expect(log.shouldLog("stranger \(number)", "x", now: now)) }
+
+        #expect(!log.shouldLog("member", "cluster ID mismatch", now: now))
+        #expect(log.shouldLog("member", "cluster ID mismatch", now: now + .seconds(11)))
+        #expect(!log.shouldLog("member", "cluster ID mismatch", now: now + .seconds(22)))
+    }
 }
 
 @Suite struct ProtocolTests {

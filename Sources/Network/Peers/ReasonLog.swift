@@ -25,17 +25,21 @@ struct ReasonLog: Sendable {
     func shouldLog(_ peer: String, _ reason: String, now: NIODeadline = .now()) -> Bool {
         state.withLockedValue { state in
             if state.reasons[peer] == reason { return false }
-            if state.reasons.updateValue(reason, forKey: peer) == nil {
-                state.peers.append(peer)
-                if state.peers.count > Self.peersMax { state.reasons[state.peers.removeFirst()] = nil }
-            }
 
             if now >= state.periodEnd {
                 state.periodEnd = now + Self.period
                 state.lines = 0
             }
+
+            // A failure beyond the limit is not remembered, so that it is logged if it lasts into the next period.
+            guard state.lines < Self.linesMax else { return false }
             state.lines += 1
-            return state.lines <= Self.linesMax
+
+            if state.reasons.updateValue(reason, forKey: peer) == nil {
+                state.peers.append(peer)
+                if state.peers.count > Self.peersMax { state.reasons[state.peers.removeFirst()] = nil }
+            }
+            return true
         }
     }
 
