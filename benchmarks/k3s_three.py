@@ -32,6 +32,7 @@ ROWS = [
     Row("etcd, Kubernetes' timers", "etcd", is_patient=False),
     Row("etcd, patient timers", "etcd", is_patient=True),
     Row("previous Martlet, Kubernetes' timers", "previous", is_patient=False),
+    Row("Martlet, Kubernetes' timers", "Martlet", is_patient=False),
     Row("Martlet, patient timers", "Martlet", is_patient=True),
 ]
 
