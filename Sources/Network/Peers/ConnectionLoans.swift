@@ -16,7 +16,7 @@ final class ConnectionLoans: @unchecked Sendable {
     /// permanently when the member does not support lent connections.
     private var lendings: [Int: Lending?] = [:]
     private var lendingsBegun = 0
-    /// The time since which the member is reachable but has not dialled this member; nil once it has dialled.
+    /// The time since which the peer has been reachable without dialling this member; nil once it has dialled.
     private var missedSince: NIODeadline?
     private var nextRedial = NIODeadline.distantPast
 

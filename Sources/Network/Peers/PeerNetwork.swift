@@ -217,8 +217,8 @@ package final class PeerNetwork: Sendable {
     }
 }
 
-/// Encodes a message once for several members. The copies differ in the receiver, which knows its own ID, and in the
-/// echo, which goes with the batch. Neither is encoded.
+/// Encodes a message once for several members. The copies differ only in `to` and in `echo`, the receiver's nonce.
+/// Neither is encoded, because the receiver knows its own ID, and `echo` is sent once for the whole batch.
 struct SharedEncoding {
     let encode: (Message) -> Bytes
     private var last: (message: Message, bytes: Bytes)?

@@ -10,8 +10,10 @@ import MartletTransport
 package enum Program {
     private static let searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-    /// Returns the exit status, and both streams of output. The shell's variables, such as `ETCDCTL_ENDPOINTS` and
-    /// `KUBECONFIG`, do not reach the program.
+    /// Returns the raw status of `waitpid`, which is 0 for success, and the combined standard output and error.
+    ///
+    /// The program gets the variables in `settings`, and inherits only `AWS_*`, `TMPDIR` and the proxy variables. Thus
+    /// a shell's `ETCDCTL_ENDPOINTS` or `KUBECONFIG` cannot point it to another cluster.
     package static func attempt(_ words: [String], settings: Settings = Settings()) throws -> (
         status: Int32, output: String
     ) {

@@ -66,7 +66,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case keepDiskFull = "keep-disk-full"
     /// A commit that failed because the disk was full is treated as done.
     case forgetFailedCommits = "forget-failed-commits"
-    /// A member that starts on an existing log raises the term by 1.
+    /// The first campaign after a restart raises the term by 1 instead of a random step, so a member whose disk was
+    /// restored from a copy can use a term twice.
     case reuseTerms = "reuse-terms"
     /// Reads are checked without the newest change of users and roles.
     case stalePermissions = "stale-permissions"
@@ -94,7 +95,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case forgetFences = "forget-fences"
     /// A member that accepts a loss votes without asking the running members.
     case acceptBlindly = "accept-blindly"
-    /// Every candidate claims to be one of two voters.
+    /// Every candidate claims to have all committed entries (`Raft.vouches`), so recovering members vote for it.
     case vouchAlways = "vouch-always"
     /// An empty member whose flags name only itself bootstraps a cluster without listening for its former peers.
     case foundUnasked = "found-unasked"

@@ -22,7 +22,8 @@ import MartletStateMachine
 /// When the old log holds the image's last entry with the same term, the log is kept: it may hold later entries that
 /// were acknowledged.
 ///
-/// Without the mark a log that does not reach the store's applied index has lost its end, and is refused.
+/// Unless `MetaKeys.installed` equals the store's applied index, a log that ends before that index counts as lost.
+/// `StartPlan` then decides whether the member recovers from the others or refuses to start.
 package enum SnapshotInstall {
     package static let incomingFileName = "incoming.mdb"
     package static let storeFileName = "db"

@@ -16,7 +16,8 @@ final class Replay {
 
     let header: SnapshotHeader
     private(set) var moment: BackupMoment
-    /// The earliest time at which the last entry can have been made. It is before `moment` in a late batch.
+    /// The earliest time at which the last entry can have been made. It can be before `moment` if the member applied
+    /// the entry while it caught up, or after its clock jumped (`ChangeBatch.isLate`).
     private(set) var earliestSeconds: Int
     private let backend: LMDBBackend
     private let state: StateMachine

@@ -54,8 +54,8 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - wakesOwner: false if the item may wait for the next turn, or if the sender calls `runTurnOrWake` next.
-    ///   - bypassesLimit: the item is the response to a request of the owner, and its loss would stop the member. Such
-    ///     items may exceed the bound by a factor of two.
+    ///   - bypassesLimit: true for work or a result that the member must not lose, such as committed entries. Such
+    ///     items are accepted until the inbox holds twice its limit.
     @discardableResult
     package func push(_ item: Item, wakesOwner: Bool = true, bypassesLimit: Bool = false) -> Bool {
         lock.lock()
@@ -138,7 +138,7 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
             let now = martlet_monotonic_nanoseconds()
             if runner == .nobody, now >= due { break }
 
-            // A guest wakes the owner at the end of its turn.
+            // No timeout is needed during a guest's turn. The guest wakes the owner if another turn is scheduled.
             sleepEnd = runner == .guest ? .max : due
             let nanoseconds = sleepEnd == .max ? .max : sleepEnd - now
             martlet_store_release(word, Self.asleep)
