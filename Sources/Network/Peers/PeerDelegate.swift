@@ -87,7 +87,7 @@ package protocol PeerDelegate: AnyObject, Sendable {
 
     /// Called on an event loop when this member has dialled `member`, and the holder of that member's key has responded
     /// that it was restored from a backup of this cluster.
-    func bootstrapRestored(_ member: MemberID)
+    func peerWasRestored(_ member: MemberID)
 
     /// The error with which every call except `Members`, `Join` and `Meet` fails; nil to accept the calls. Read on an
     /// event loop.
@@ -119,7 +119,7 @@ extension PeerDelegate {
     package var isEmpty: Bool { false }
     package var hasLeader: Bool { false }
     package func wasRestored(fromCluster clusterID: UInt64, bootstrap: UInt64) -> Bool { false }
-    package func bootstrapRestored(_ member: MemberID) {}
+    package func peerWasRestored(_ member: MemberID) {}
     package func distrusted(_ address: SocketAddress?, reason: String) {}
     package func hasMember(withKey digest: [UInt8]) -> Bool { false }
 

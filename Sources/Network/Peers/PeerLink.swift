@@ -171,7 +171,7 @@ final class PeerLink: @unchecked Sendable {
         if PeerProtocol.saysRemoved(status) { heardRemoval(over: open.connection) }
         // Only a dialled connection proves that the member's key is at the member's address.
         if status == PeerProtocol.restored, core.keys != nil, open.connection.url != nil {
-            core.delegate?.bootstrapRestored(member)
+            core.delegate?.peerWasRestored(member)
         }
 
         // The phase is changed first, because closing the connection ends the stream, which calls this method again.

@@ -180,7 +180,7 @@ final class IdentityMonitor: Sendable {
 
     /// Handles a peer that refuses this member because the peer was restored. Release 0.5 reveals its ancestors only
     /// through this refusal. The link has already verified the peer's key at its URL.
-    func bootstrapRestored(_ id: MemberID) {
+    func peerWasRestored(_ id: MemberID) {
         let own: MemberIntroduction = introduction
         guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
             return

@@ -221,7 +221,7 @@ final class PeerSide: PeerDelegate {
         identityMonitor.introduction.ends(Ancestor.history(clusterID: clusterID, bootstrap: bootstrap))
     }
 
-    func bootstrapRestored(_ member: MemberID) { identityMonitor.bootstrapRestored(member) }
+    func peerWasRestored(_ member: MemberID) { identityMonitor.peerWasRestored(member) }
 
     func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
         identityMonitor.respond(body, isAnonymous ? .anonymous : .called, from: address)
