@@ -134,7 +134,7 @@ import Testing
 
     @Test("no finding cites a path in the repository, which a host does not have")
     func noCitations() throws {
-        for folder in ["Server/Diagnosis", "Server/Server/Volatile", "Operations/Doctor"] {
+        for folder in ["Server/Diagnosis", "Server/Server/Member/Volatile", "Operations/Doctor"] {
             let path = DocumentTests.root.path + "/Sources/\(folder)/"
             for file in try FileManager.default.subpathsOfDirectory(atPath: path) where file.hasSuffix(".swift") {
                 let lines = try String(contentsOfFile: path + file, encoding: .utf8).split(separator: "\n")
