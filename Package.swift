@@ -449,12 +449,14 @@ let package = Package(
         .target(name: "ProgramOfRelease5", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease5"),
         .target(name: "ProgramOfRelease6", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease6"),
         .target(name: "ProgramOfRelease7", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease7"),
+        .target(name: "ProgramOfRelease8", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease8"),
         .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Programs/ManualExamples"),
         tests(
             "EmbeddedStoreTests",
             [
                 "EmbeddedStore", "ManualExamples", "MartletTestSupport", "ProgramOfRelease1", "ProgramOfRelease2",
-                "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ProgramOfRelease7", "ResourceStore",
+                "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ProgramOfRelease7", "ProgramOfRelease8",
+                "ResourceStore",
             ]),
         tests(
             "ClientTests",

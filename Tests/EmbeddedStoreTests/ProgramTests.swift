@@ -6,6 +6,7 @@ import ProgramOfRelease3
 import ProgramOfRelease5
 import ProgramOfRelease6
 import ProgramOfRelease7
+import ProgramOfRelease8
 import ResourceStore
 import Testing
 
@@ -45,6 +46,17 @@ import Testing
             "pruned /registry/configmaps/shop/old", "unreadable",
         ]
         #expect(try await runPipeline() == expected)
+    }
+
+    @Test("a program of 0.8.0 runs")
+    func eighthRelease() async throws {
+        let directory = FileManager.default.temporaryDirectory.appending(path: "martlet-audit-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: directory) }
+
+        let seen = try await runAudit(exportingTo: directory.path)
+
+        let expected = ["created by nobody", "modified by nobody", "shows the level: true", "watched: 5", "exported: 1"]
+        #expect(seen == expected)
     }
 
     @Test("the manual's Widget example is a whole file that runs")

@@ -57,7 +57,7 @@ import Testing
             "0.3.0/cluster", "0.4.0/single", "0.4.0/cluster", "0.4.0/pair", "0.4.0/backup-chain/restored",
             "0.5.0/single", "0.5.0/cluster", "0.5.0/pair", "0.5.0/backup-chain/restored", "0.6.0/single",
             "0.6.0/cluster", "0.6.0/pair", "0.6.0/backup-chain/restored", "0.7.0/single", "0.7.0/cluster",
-            "0.7.0/log-only", "0.7.0/log-only-cluster",
+            "0.7.0/log-only", "0.7.0/log-only-cluster", "0.8.0/single", "0.8.0/cluster",
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
@@ -120,7 +120,8 @@ import Testing
             ("0.4.0/single", "etcd-format.snapshot.gz"), ("0.5.0/single", "martlet-format.snapshot"),
             ("0.5.0/single", "etcd-format.snapshot.gz"), ("0.6.0/single", "martlet-format.snapshot"),
             ("0.6.0/single", "etcd-format.snapshot.gz"), ("0.7.0/single", "martlet-format.snapshot"),
-            ("0.7.0/single", "etcd-format.snapshot.gz"),
+            ("0.7.0/single", "etcd-format.snapshot.gz"), ("0.8.0/single", "martlet-format.snapshot"),
+            ("0.8.0/single", "etcd-format.snapshot.gz"),
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
@@ -138,7 +139,7 @@ import Testing
             ("0.3.0", "plain"), ("0.3.0", "encrypted"), ("0.4.0", "plain"), ("0.4.0", "encrypted"), ("0.4.0", "timer"),
             ("0.4.0", "restored"), ("0.5.0", "plain"), ("0.5.0", "encrypted"), ("0.5.0", "timer"),
             ("0.5.0", "restored"), ("0.6.0", "plain"), ("0.6.0", "encrypted"), ("0.6.0", "timer"),
-            ("0.6.0", "restored"), ("0.7.0", "plain"),
+            ("0.6.0", "restored"), ("0.7.0", "plain"), ("0.8.0", "plain"), ("0.8.0", "rescued"),
         ])
     func chain(_ release: String, kind: String) async throws {
         let released = try ReleasedState("\(release)/backup-chain/\(kind)")
