@@ -85,6 +85,39 @@ extension ResourceStoreTests {
             }
         }
 
+        @Test("cluster-scoped objects are spared together with another pipeline's namespace")
+        func clusterScopedOfSibling() async throws {
+            try await withStore(.memory) { store in
+                let role = Sample.object("rbac.authorization.k8s.io/v1", "ClusterRole", "web-production")
+                let staging = [Sample.map("web", in: "staging")]
+                try await store.apply(staging + [Sample.map("web", in: "production"), role])
+
+                var options = try Self.options()
+                let report = try await store.apply(staging, options)
+                #expect(report.lines == [])
+                #expect(report.warnings.count { $0.contains("/web-production is not pruned") } == 1)
+
+                options.prune?.isForced = true
+                let forced = try await store.apply(staging, options)
+                #expect(forced.lines.contains("clusterrole.rbac.authorization.k8s.io/web-production pruned"))
+            }
+        }
+
+        @Test("a namesake with other labels spares its namespace only if it is encrypted")
+        func unrelatedNamesake() async throws {
+            try await withStore(.memory) { store in
+                let input = [Sample.object("v1", "Secret", "regcred", in: "shop")]
+                let unrelated = Sample.object("v1", "Secret", "regcred", in: "plain", labels: ["set": "b"])
+                try await store.apply(input + [unrelated, Sample.map("a", in: "plain"), Sample.map("b", in: "sealed")])
+                _ = try await store.storage.put(
+                    "/registry/secrets/sealed/regcred", Array("k8s:enc:a:v1:k:".utf8), expected: 0)
+
+                let report = try await store.apply(input, Self.options())
+
+                #expect(report.lines == ["configmap/a pruned"])
+            }
+        }
+
         @Test("an input without a match for the selector is written, but prunes nothing")
         func foreignInput() async throws {
             try await withStore(.memory) { store in

@@ -41,13 +41,17 @@ extension ApplyPlan {
             return []
         }
 
-        var siblings = prune.isForced ? nil : SiblingNamespaces(of: namespacedInput, root: store.root)
+        var siblings: SiblingNamespaces?
+        if !prune.isForced {
+            siblings = SiblingNamespaces(of: namespacedInput, root: store.root, selector: prune.selector)
+        }
+
         let kept = Set(steps.compactMap { $0.live?.keyBytes } + steps.map { Array($0.change.key.utf8) })
         var found: [Step] = []
         var encrypted: [String] = []
         try await store.storage.forEach(store.root) { [self] record in
             guard !kept.contains(record.keyBytes) else { return }
-            siblings?.add(record.key)
+            siblings?.add(record)
             if let step = deletion(of: record) { found.append(step) }
             guard Encryption(record.value) != nil else { return }
             let namespace = ObjectPlacement.parts(of: record.key, root: store.root).dropLast().last
@@ -75,17 +79,30 @@ extension ApplyPlan {
         return (certain.isEmpty ? namespaced : certain).map(\.change)
     }
 
-    /// Drops the deletions in the sibling namespaces, with one warning for each namespace.
+    /// Drops the deletions in the sibling namespaces, with one warning for each namespace. If it spares one, it also
+    /// spares the cluster-scoped objects, because nothing tells which pipeline they belong to.
     private mutating func sparing(_ siblings: [String: ObjectChange], among deletions: [Step]) -> [Step] {
         let affected = Set(deletions.compactMap(\.change.namespace))
-        for (namespace, example) in siblings.sorted(by: { $0.key < $1.key }) where affected.contains(namespace) {
+        let spared = siblings.filter { affected.contains($0.key) }.sorted { $0.key < $1.key }
+        guard !spared.isEmpty else { return deletions }
+
+        for (namespace, example) in spared {
             warnings.append(
                 "namespace \(namespace) is not pruned, because it may belong to another pipeline: the input is only "
                     + "for namespace \(example.namespace ?? ""), and both contain \(example.title). "
                     + "\(options.names.forcePrune) prunes it anyway")
         }
 
-        return deletions.filter { step in step.change.namespace.flatMap { siblings[$0] } == nil }
+        for step in deletions where step.change.namespace == nil {
+            warnings.append(
+                "\(step.change.title) is not pruned, because it is cluster-scoped and may belong to the pipeline of "
+                    + "namespace \(spared[0].key). \(options.names.forcePrune) prunes it anyway")
+        }
+
+        return deletions.filter { step in
+            guard let namespace = step.change.namespace else { return false }
+            return siblings[namespace] == nil
+        }
     }
 
     /// Drops the deletions of objects that a manifest with a misspelt group or kind probably refers to, with a warning
