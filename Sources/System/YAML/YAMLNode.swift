@@ -48,6 +48,11 @@ package struct YAMLNode: Sendable {
         case mapping([Entry])
     }
 
+    /// The most keys, values and collections that one text may have. Reading a manifest takes hundreds of bytes of
+    /// memory for each.
+    package static let textNodesMax = 3_000_000
+    package static let tooManyNodes = "the file has more than 3 million keys and values: split it into several files"
+
     package let content: Content
     package let position: Position
 

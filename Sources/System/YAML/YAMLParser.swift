@@ -27,6 +27,8 @@ final class YAMLParser {
     private var anchors: [String: Tree] = [:]
     /// The total size of the nodes that aliases have repeated, in all documents so far.
     private var repeated = (nodes: 0, bytes: 0)
+    /// The nodes that collections contain, in all documents so far.
+    private var childCount = 0
 
     init(_ text: String) {
         let bytes = YAMLNode.bytesWithoutMarks(text)
@@ -107,6 +109,11 @@ final class YAMLParser {
             }
 
             guard let child = try next(level: level + 1) else { break }
+            childCount += 1
+            if childCount > YAMLNode.textNodesMax {
+                throw .init(position: child.root.position, message: YAMLNode.tooManyNodes)
+            }
+
             children.append(child.root)
             nodes += child.nodes
             bytes += child.bytes

@@ -148,6 +148,15 @@ extension ResourceStoreTests {
             #expect(error?.description.contains("too many fields") == true)
         }
 
+        @Test("a file with over three million nodes is refused, as JSON and as YAML", arguments: ["", "---\n"])
+        func tooManyNodes(start: String) {
+            let object = start + #"{"a":["# + String(repeating: "1,", count: 400_000) + "1]}\n"
+
+            let error = #expect(throws: ManifestError.self) { try Manifests(text: String(repeating: object, count: 8)) }
+
+            #expect(error?.description.contains("more than 3 million keys and values") == true)
+        }
+
         @Test("diff exits with 1 only for a difference")
         func exitCodes() async throws {
             try await Tool.with { tool in

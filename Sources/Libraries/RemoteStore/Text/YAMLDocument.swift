@@ -59,8 +59,12 @@ package struct YAMLDocument: Sendable {
     package static func documents(in text: String) throws(Failure) -> [YAMLDocument] {
         var documents: [YAMLDocument] = []
         var rest = Array(text.utf8)[...]
+        try checkSize(ofJSON: rest)
+
         var lines = 0
-        while let object = firstObject(in: rest), let value = try? JSONValue(parsing: object, allowsRepeats: true) {
+        while let object = firstObject(in: rest)?.text,
+            let value = try? JSONValue(parsing: object, allowsRepeats: true)
+        {
             lines += rest[..<object.startIndex].count { $0 == 0x0a }
 
             // The JSON parser provides the value. The YAML parser adds positions and warnings, if it can read the text.
@@ -91,23 +95,41 @@ package struct YAMLDocument: Sendable {
 
     private static func isBlank(_ byte: UInt8) -> Bool { " \t\r\n".utf8.contains(byte) }
 
-    /// The text from a brace at the beginning to the brace that closes it.
-    private static func firstObject(in text: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+    /// Applies YAML's limit of nodes to the JSON objects at the beginning of a text, before any of them takes memory.
+    private static func checkSize(ofJSON text: ArraySlice<UInt8>) throws(Failure) {
+        var rest = text
+        var nodes = 0
+        while let object = firstObject(in: rest) {
+            nodes += object.nodes
+            if nodes > YAMLNode.textNodesMax {
+                throw Failure(position: .start, field: "", message: YAMLNode.tooManyNodes)
+            }
+            rest = rest[object.text.endIndex...]
+        }
+    }
+
+    /// The text from a brace at the beginning to the brace that closes it, and about how many nodes it has.
+    private static func firstObject(in text: ArraySlice<UInt8>) -> (text: ArraySlice<UInt8>, nodes: Int)? {
         let text = text.drop(while: isBlank)
         guard text.first == UInt8(ascii: "{") else { return nil }
 
         var depth = 0
+        var nodes = 0
         var isQuoted = false
         var index = text.startIndex
         while index < text.endIndex {
             switch text[index] {
             case UInt8(ascii: "\""): isQuoted.toggle()
             case UInt8(ascii: "\\"): index += 1
-            case UInt8(ascii: "{") where !isQuoted: depth += 1
+            case UInt8(ascii: "{") where !isQuoted:
+                depth += 1
+                nodes += 1
+            case UInt8(ascii: "["), UInt8(ascii: ","), UInt8(ascii: ":"):
+                if !isQuoted { nodes += 1 }
             case UInt8(ascii: "}") where !isQuoted: depth -= 1
             default: break
             }
-            if depth == 0 { return text[...index] }
+            if depth == 0 { return (text[...index], nodes) }
             index += 1
         }
         return nil
