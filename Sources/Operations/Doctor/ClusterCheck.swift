@@ -92,7 +92,10 @@ package struct ClusterCheck {
     }
 
     private func judge(_ fetched: FetchedReport) async -> Verdict {
-        let cluster = OwnCertificate(global)?.left(outOf: fetched.cluster) ?? fetched.cluster
+        var cluster = OwnCertificate(global)?.left(outOf: fetched.cluster) ?? fetched.cluster
+        for index in cluster.members.indices {
+            await cluster.members[index].report?.addFieldManagers(through: fetched.client)
+        }
 
         // A container often cannot connect to its own published ports, although the servers can.
         var dialled = cluster

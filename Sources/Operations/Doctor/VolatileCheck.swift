@@ -10,7 +10,7 @@ package import RemoteStore
 
 /// Asks the volatile store, and looks for signs that more than a single server uses it.
 struct VolatileCheck {
-    static let rules: [Rule] = [.volatileStoreShared, .volatileStoreDown, .volatileStoreFails]
+    static let rules: [Rule] = [.volatileStoreShared, .volatileStoreDown, .volatileStoreFails, .volatileStoreGrows]
     private static let pageNodes = 100
 
     let store: ObjectStore
@@ -39,14 +39,23 @@ struct VolatileCheck {
 
         use.hasTraces =
             hasSocket || host.map { ServiceSettings.isEnabled("martlet-volatile.service", root: $0.root) } == true
-        do throws(ClientError) { use.errors = try await errors(at: endpoint) } catch { use.failure = error.description }
+
+        do throws(ClientError) {
+            let (errors, report) = try await ask(endpoint)
+            use.errors = errors
+            if let finding = report?.volatileGrowthFinding { verdict.add([finding]) }
+        } catch {
+            use.failure = error.description
+        }
+
         use.memberCount = try await store.storage.client.memberList().members.count
         use.durableAPIServerCount = Int(try await store.storage.count(store.root + "masterleases/"))
         use.serverNodeCount = try await serverNodeCount()
         if let finding = use.finding { verdict.add([finding]) }
     }
 
-    private func errors(at endpoint: Endpoint) async throws(ClientError) -> [String] {
+    /// Returns the volatile store's errors, and its report unless its console is off.
+    private func ask(_ endpoint: Endpoint) async throws(ClientError) -> (errors: [String], report: MemberReport?) {
         var configuration = EtcdClient.Configuration(endpoints: [endpoint])
         configuration.requestTimeout = store.storage.client.configuration.requestTimeout
 
@@ -57,8 +66,10 @@ struct VolatileCheck {
         let client = EtcdClient(configuration, group: global.eventLoops)
         do throws(ClientError) {
             let status = try await client.status()
+            var report: MemberReport? = try? await client.consoleReport("member")
+            await report?.addFieldManagers(through: client)
             await client.close()
-            return status.errors
+            return (status.errors, report)
         } catch {
             await client.close()
             throw error

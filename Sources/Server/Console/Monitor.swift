@@ -8,6 +8,8 @@ package protocol MonitoredMember: Sendable {
     /// Seconds since 1970.
     var wallTime: Double { get }
     func counters() -> MemberCounters
+    /// Lets the member's `WorkloadMeter` count the writes since the last call.
+    func sampleWrites()
     /// The figures of this moment. `Monitor` adds those from its history.
     func report(on loop: any EventLoop) -> EventLoopFuture<MemberReport>
     func takeLoopFigures(on loop: any EventLoop) -> EventLoopFuture<[LoopFigures]>
@@ -67,6 +69,8 @@ package final class Monitor: Sendable {
     }
 
     private func sample() {
+        source.sampleWrites()
+
         let counters = source.counters()
         let isActive =
             signal.isSet.exchange(false, ordering: .relaxed)

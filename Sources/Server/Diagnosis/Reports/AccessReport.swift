@@ -58,9 +58,11 @@ package struct ClientCertificateReport: Report, Equatable {
 }
 
 extension MemberReport {
-    /// Removes what only administrators may see: who writes, and the addresses of clients.
+    /// Removes what only administrators may see: who writes what, and the addresses of clients.
     package mutating func hideClients() {
         writers = []
+        wear = wear?.withoutNames
+        growth = growth?.withoutNames
         // The report still shows that some client keeps compacted history with an unread response.
         lateReaders = lateReaders.isEmpty ? [] : ["a client"]
         for index in access.expiringClients.indices { access.expiringClients[index].address = "" }

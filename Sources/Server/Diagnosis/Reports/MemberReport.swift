@@ -45,6 +45,9 @@ package struct MemberReport: Report {
     package var flags: [FlagReport] = []
     /// The clients that wrote the most bytes to this member in the last five minutes. Only administrators see them.
     package var writers: [WriterReport] = []
+    /// A workload that wears the disk, and one that fills the store. Only administrators see the keys that they name.
+    package var wear: WorkloadReport?
+    package var growth: WorkloadReport?
     /// Names the clients whose unread responses keep compacted history in the store.
     package var lateReaders: [String] = []
     /// The peers to which this member has no connection.
@@ -87,6 +90,8 @@ package struct MemberReport: Report {
         field("peerPortGap", &peerPortGap)
         field("flags", &flags)
         field("writers", &writers)
+        field("wear", &wear)
+        field("growth", &growth)
         field("lateReaders", &lateReaders)
         field("peerFailures", &peerFailures)
         field("peersCatchingUp", &peersCatchingUp)

@@ -63,6 +63,7 @@ package struct Examination {
         about(silentMembers.first) { $0.checkQuorum() }
         about(brokenLinks.first { $0.to.responds }?.from) { $0.checkLinks() }
         checkData()
+        checkWorkload()
         checkElections()
         checkClocks()
         checkFlags()
@@ -133,4 +134,8 @@ enum Limits {
     static let leases = 100_000
     static let oldVersions = 10_000
     static let compactionSeconds = 3600.0
+    static let wearBytesPerDay = 10e9
+    /// What each object adds to the limit of its resource. It is twice the cost of a node's Lease.
+    static let objectWearBytesPerDay = 100e6
+    static let growthDays = 7.0
 }

@@ -22,6 +22,8 @@ package enum Rule: String, CaseIterable, Sendable {
     case outgrown
     case unusableCatalog = "unusable-catalog"
     case quota
+    case storeGrows = "store-grows"
+    case heavyWrites = "heavy-writes"
     case diskSpace = "disk-space"
     case diskStalled = "disk-stalled"
     case slowDisk = "slow-disk"
@@ -57,6 +59,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case backupOtherHistory = "backup-other-history"
     case volatileStoreDown = "volatile-store-down"
     case volatileStoreFails = "volatile-store-fails"
+    case volatileStoreGrows = "volatile-store-grows"
     case volatileStoreShared = "volatile-store-shared"
     case volatileMarkLeft = "volatile-mark-left"
     case undecodableObject = "undecodable-object"
@@ -130,6 +133,12 @@ package enum Rule: String, CaseIterable, Sendable {
         case .quota:
             "The store uses 80 % of its quota; critical from 95 %, or when writes are refused. It names a reader that "
                 + "holds compacted history."
+        case .storeGrows:
+            "For over an hour, the data has grown at a rate that fills the quota within seven days. It names [the "
+                + "cause](../operating/full-store.md#a-client-loops-or-leaks)."
+        case .heavyWrites:
+            "For over an hour, one object has cost 10 GB of disk writes a day, or one resource 10 GB plus 0.1 GB for "
+                + "each of its objects. It names [the cause](../operating/full-store.md#a-client-loops-or-leaks)."
         case .diskSpace: "Less than 500 MB are free."
         case .diskStalled: "A disk operation has taken 5 s."
         case .slowDisk:
@@ -206,6 +215,7 @@ package enum Rule: String, CaseIterable, Sendable {
         case .volatileStoreShared:
             "Leases are in memory, but the cluster has several members or ready servers, or an API server keeps "
                 + "its Leases in the durable store."
+        case .volatileStoreGrows: "The same as `store-grows`, for the volatile store."
         case .volatileMarkLeft:
             "A note: the store has the mark of a volatile store that is not in use, as after a restore."
         case .undecodableObject:

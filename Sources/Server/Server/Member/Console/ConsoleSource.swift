@@ -27,6 +27,7 @@ final class ConsoleSource: MonitoredMember {
     private let flags: [FlagReport]
     private let peerPortGap: PeerPortGap?
     private let quotaBytes: Int64
+    private let workload: Mutex<WorkloadMeter>
     private let startTime = Double(WallClock.nanoseconds()) / 1e9
     private let start = NIODeadline.now()
 
@@ -44,9 +45,11 @@ final class ConsoleSource: MonitoredMember {
         flags = configuration.sharedFlags
         peerPortGap = configuration.peerPortGap
         quotaBytes = configuration.quotaBytes
+        workload = Mutex(WorkloadMeter(stateMachine.store, quotaBytes: Int(max(0, quotaBytes)), seconds: 0))
     }
 
     var wallTime: Double { Double(WallClock.nanoseconds()) / 1e9 }
+    private var uptimeSeconds: Double { Double((NIODeadline.now() - start).nanoseconds) / 1e9 }
 
     func counters() -> MemberCounters {
         var counters = MemberCounters()
@@ -57,6 +60,10 @@ final class ConsoleSource: MonitoredMember {
         counters.syncCounts = metrics.walFsync.bucketCounts
         counters.commitCounts = metrics.backendCommit.bucketCounts
         return counters
+    }
+
+    func sampleWrites() {
+        workload.withLock { $0.sample(stateMachine.store, seconds: uptimeSeconds) }
     }
 
     func report(on loop: any EventLoop) -> EventLoopFuture<MemberReport> {
@@ -71,7 +78,7 @@ final class ConsoleSource: MonitoredMember {
         report.peerPortGap = peerPortGap?.rawValue ?? ""
         report.time = wallTime
         report.startTime = startTime
-        report.uptimeSeconds = Double((NIODeadline.now() - start).nanoseconds) / 1e9
+        report.uptimeSeconds = uptimeSeconds
 
         let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
         report.leader = leader == .none ? "" : leader.description
@@ -90,6 +97,10 @@ final class ConsoleSource: MonitoredMember {
         let leases = stateMachine.lessor.counters
         report.store.leases = leases.leases
         report.store.leasedKeys = leases.attachedKeys
+
+        let isOnDisk = configuration.volatile.durableURL == nil
+        if isOnDisk { report.wear = workload.withLock { $0.wear } }
+        report.growth = workload.withLock { $0.growth }
 
         report.disk.isFull = status.disks.isFull
         let busySince = status.disks.logBusySince.load(ordering: .relaxed)

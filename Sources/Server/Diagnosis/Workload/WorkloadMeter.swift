@@ -1,0 +1,140 @@
+import MartletPrimitives
+
+/// Finds a workload that has worn the disk, or has been filling the store, for an hour.
+///
+/// It samples the newest revisions in memory, so it costs a write nothing, and never scans the store. It sums the
+/// samples in periods of five minutes. Every period must be above the limit, so no burst counts, however large it is.
+package struct WorkloadMeter: Sendable {
+    private static let periodSeconds = 300.0
+    private static let daySeconds = 86400.0
+    private static let sampledWritesMax = 256
+    /// An hour has twelve periods. A shorter workload can reach into one more at each end.
+    private static let wearPeriods = 14
+    /// Growth is judged over two periods at a time, because objects that come and go can hide it in one.
+    private static let growthPeriods = 16
+
+    /// The resource that wears the disk; nil if none does.
+    package private(set) var wear: WorkloadReport?
+    /// The growth that will soon fill the store; nil if there is none.
+    package private(set) var growth: WorkloadReport?
+
+    private let quotaBytes: Int
+    /// The closed periods, oldest first.
+    private var periods: [WritePeriod] = []
+    private var open = WritePeriod()
+    private var opened: (seconds: Double, dataBytes: Int)
+    private var sampledRevision: Int64
+
+    /// - Parameters:
+    ///   - quotaBytes: 0 without a quota.
+    ///   - seconds: The time on a monotonic clock.
+    package init(_ store: some MeteredStore, quotaBytes: Int, seconds: Double) {
+        self.quotaBytes = quotaBytes
+        opened = (seconds, store.dataBytes)
+        sampledRevision = store.currentRevision
+    }
+
+    /// Counts the writes since the last call. The caller repeats this every few seconds.
+    package mutating func sample(_ store: some MeteredStore, seconds: Double) {
+        countNewWrites(store)
+        guard seconds - opened.seconds >= Self.periodSeconds else { return }
+
+        let dataBytes = store.dataBytes
+        let days = (seconds - opened.seconds) / Self.daySeconds
+        open.close(days: days, grownBytes: dataBytes - opened.dataBytes, in: store)
+        periods = (periods + [open]).suffix(Self.growthPeriods)
+        open = WritePeriod()
+        opened = (seconds, dataBytes)
+
+        wear = lastingWear()
+        growth = lastingGrowth(freeBytes: quotaBytes - dataBytes)
+    }
+
+    private mutating func countNewWrites(_ store: some MeteredStore) {
+        let newest = store.currentRevision
+        var unread = newest
+        var writes: [SampledWrite] = []
+        while unread > sampledRevision, writes.count < Self.sampledWritesMax,
+            let found = store.writes(of: unread, limit: Self.sampledWritesMax)
+        {
+            writes += found
+            unread -= 1
+        }
+
+        for var write in writes.reversed() {
+            write.diskBytes *= Double(newest - sampledRevision) / Double(newest - unread)
+            open.add(write)
+        }
+        sampledRevision = newest
+    }
+
+    // MARK: Wear
+
+    private func lastingWear() -> WorkloadReport? {
+        guard periods.count >= Self.wearPeriods, let last = periods.last else { return nil }
+
+        let lasting = last.resources.filter { prefix, _ in
+            periods.suffix(Self.wearPeriods).allSatisfy { Self.wearsDisk(prefix, in: $0) }
+        }
+        guard let (prefix, resource) = WritePeriod.ascending(lasting, by: \.diskBytes).last else { return nil }
+
+        var report = WorkloadReport()
+        report.bytesPerDay = Int(resource.diskBytes / last.days)
+        report.resource = KeyText.encode(prefix)
+        report.objects = resource.objects
+        report.key = KeyText.encode(resource.busiest?.key ?? Bytes())
+        return report
+    }
+
+    /// A large cluster writes much, but spreads that over many objects. So a resource's limit grows with its objects,
+    /// and a single object has a limit of its own.
+    private static func wearsDisk(_ prefix: Bytes, in period: WritePeriod) -> Bool {
+        guard let resource = period.resources[prefix] else { return false }
+
+        let resourceLimit = Limits.wearBytesPerDay + Double(resource.objects) * Limits.objectWearBytesPerDay
+        let isResourceBusy = resource.diskBytes / period.days >= resourceLimit
+        let isObjectBusy = (resource.busiest?.diskBytes ?? 0) / period.days >= Limits.wearBytesPerDay
+        return isResourceBusy || isObjectBusy
+    }
+
+    // MARK: Growth
+
+    private func lastingGrowth(freeBytes: Int) -> WorkloadReport? {
+        guard quotaBytes > 0, periods.count == Self.growthPeriods else { return nil }
+
+        let rates = zip(periods, periods.dropFirst())
+            .map { Double($0.grownBytes + $1.grownBytes) / ($0.days + $1.days) }.sorted()
+        let fillsStore = rates[0] * Limits.growthDays > Double(max(0, freeBytes))
+        guard fillsStore else { return nil }
+
+        var report = WorkloadReport()
+        report.bytesPerDay = Int(rates[rates.count / 2])
+        guard let prefix = fastestGrowingPrefix() else { return report }
+
+        // Either new objects pile up, or an existing object grows.
+        let states = periods.compactMap { $0.resources[prefix] }
+        let newest = states.compactMap(\.newest).last
+        report.resource = KeyText.encode(prefix)
+        report.objects = states.last?.objects ?? 0
+        if let newest, report.objects > states[0].objects {
+            report.key = KeyText.encode(newest)
+            report.isNew = true
+        } else if let busiest = states.last?.busiest {
+            report.key = KeyText.encode(busiest.key)
+        }
+        return report
+    }
+
+    private func fastestGrowingPrefix() -> Bytes? {
+        var sizes: [Bytes: (first: Int, last: Int)] = [:]
+        for period in periods {
+            // The size under the empty prefix is that of the whole store.
+            for (prefix, resource) in period.resources where !prefix.isEmpty {
+                sizes[prefix] = (sizes[prefix]?.first ?? resource.dataBytes, resource.dataBytes)
+            }
+        }
+
+        let growing = sizes.filter { $0.value.last > $0.value.first }
+        return WritePeriod.ascending(growing) { Double($0.last - $0.first) }.last?.key
+    }
+}
