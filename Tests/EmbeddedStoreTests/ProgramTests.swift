@@ -55,7 +55,9 @@ import Testing
 
         let seen = try await runAudit(exportingTo: directory.path)
 
-        let expected = ["created by nobody", "modified by nobody", "shows the level: true", "watched: 5", "exported: 1"]
+        let expected = [
+            "created by nobody", "modified by nobody", "shows the level: true", "watched: 5", "exported: 1",
+        ]
         #expect(seen == expected)
     }
 

@@ -160,8 +160,8 @@ package struct SnapshotRestore {
                 }
                 if let reason = saved.reasonForGap {
                     warn(
-                        "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to a "
-                            + "minute of writes: \(reason)")
+                        "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to "
+                            + "\(StoreTurn.lagText) of writes: \(reason)")
                 }
 
                 var plan = plan

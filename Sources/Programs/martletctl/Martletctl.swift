@@ -18,8 +18,11 @@ import MartletTransport
 struct Martletctl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: ToolName.current.rawValue,
-        abstract: "Command line client for Martlet and etcd.",
+        abstract: "Sets up, inspects and restores Martlet, and is a client for any etcd v3 endpoint.",
         discussion: """
+            For example, `martletctl setup` puts this host's k3s on Martlet, and `martletctl get --prefix /pets/` \
+            reads keys.
+
             If something is wrong, start with `martletctl doctor`. Commands that also exist in etcdctl have the same \
             flags and output.
             """,

@@ -403,10 +403,10 @@ import Testing
         #expect(help.contains("--max-txn-ops N\n      maximum number of operations in a transaction (default 128)"))
         #expect(help.contains("--heartbeat-interval N\n      milliseconds between heartbeats (default 100)"))
         let title = try #require(help.firstRange(of: "without effect:"))
-        let flags = FlagTable.groups.flatMap(\.flags)
+        let flags = FlagTable.groups.flatMap(\.flags) + FlagTable.oldNames
         let (settings, ignored) = (help[..<title.lowerBound], help[title.upperBound...])
         for flag in flags { #expect(settings.contains("--\(flag.name)")) }
-        for flag in FlagTable.all.dropFirst(flags.count) { #expect(ignored.contains("--\(flag.name)")) }
+        for flag in FlagTable.restricted + FlagTable.withoutEffect { #expect(ignored.contains("--\(flag.name)")) }
     }
 
     @Test("The initial cluster must contain this member's advertised URLs, in any spelling")

@@ -72,6 +72,8 @@ package struct StoreTurn {
     /// KB of pages beside its records, which wears a flash disk. An API server compacts every five minutes, and that
     /// commit then is the only one of an idle store.
     package static let lazyDelay: UInt64 = 360_000_000_000
+    /// How far the store's file can lag behind the log, for messages.
+    package static var lagText: String { "\(lazyDelay / 60_000_000_000) minutes" }
     /// From this many waiting entries on, a commit costs little beside their syncs. Entries that change nothing have no
     /// waiting bytes, so this limits the log that a restart applies again.
     static let lazyEntriesMax: UInt64 = 2048

@@ -278,7 +278,8 @@ struct PutCommand: AsyncParsableCommand {
 struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "del", abstract: "Delete a key or a range of keys",
-        usage: "martletctl del KEY [RANGE_END] [<options>]")
+        usage: "martletctl del KEY [RANGE_END] [<options>]",
+        discussion: "To delete a Kubernetes object by its kind and name, use `delete`.")
 
     @OptionGroup var arguments: DeleteArguments
     @OptionGroup var global: GlobalOptions

@@ -27,7 +27,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
             Without a snapshot, use the data file of a stopped member: \
             DATA-DIR/member/snap/db, of Martlet or of etcd, with --skip-hash-check. \
-            Leave member/wal where it is, because it contains the writes of the last minute.
+            Leave member/wal where it is, because only the log has the writes of the last minutes.
 
             If that member's files are damaged, give its data directory and --salvage. This rescues what is intact \
             in its store and log, lists the keys that are lost or have an older value, and changes none of its files.

@@ -5,7 +5,13 @@ import MartletToolSupport
 
 struct TxnCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "txn", abstract: "Run a transaction read from standard input")
+        commandName: "txn", abstract: "Run a transaction read from standard input",
+        discussion: #"""
+            The input has three parts, each ended by an empty line: the comparisons, the requests to run if all of \#
+            them hold, and those to run otherwise. This writes a key only if it is still at revision 3:
+
+            `printf 'mod("k") = "3"\n\nput k new\n\n\n' | martletctl txn`
+            """#)
 
     @Argument(help: .hidden)
     var words: [String] = []

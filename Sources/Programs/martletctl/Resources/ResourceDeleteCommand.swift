@@ -11,7 +11,8 @@ import RemoteStore
 struct ResourceDeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete objects",
-        usage: "martletctl delete KIND NAME ... [<options>]")
+        usage: "martletctl delete KIND NAME ... [<options>]",
+        discussion: "To delete a key or a range of keys, use `del`.")
 
     @Argument(help: ArgumentHelp("The kind and names, or KIND/NAME.", valueName: "kind"))
     var words: [String] = []

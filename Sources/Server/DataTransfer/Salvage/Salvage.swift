@@ -192,8 +192,8 @@ package final class Salvage {
         var search = ValueSearch(newest: newest)
         guard try WriteAheadLog.exists(in: logDirectory, files) else {
             report.warnings.append(
-                "\(logDirectory) holds no log, so up to a minute of writes may be missing; --salvage-wal-dir names "
-                    + "another directory")
+                "\(logDirectory) holds no log, so up to \(StoreTurn.lagText) of writes may be missing; "
+                    + "--salvage-wal-dir names another directory")
             return search
         }
 

@@ -91,6 +91,7 @@ enum FlagTable {
             \.initialElectionTickAdvance),
         .boolean(
             "strict-reconfig-check", "refuse membership changes that could lose the quorum", \.strictReconfigCheck),
+        .boolean("auto-repair", "replace a damaged or differing store by that of another member", \.repairsStore),
         .number(
             "max-learners", "maximum number of learners in the cluster; set the same number on every member", 1...7,
             \.learnersMax),
@@ -320,7 +321,6 @@ enum FlagTable {
         .boolean(
             "force-new-cluster", "start as the only member of a new cluster, with the data of the old one",
             \.forceNewCluster),
-        .boolean("auto-repair", "replace a damaged or differing store by that of another member", \.repairsStore),
         .boolean("unsafe-no-fsync", "do not sync the write-ahead log: a crash loses data", \.unsafeNoFsync),
     ]
 }

@@ -1,7 +1,10 @@
 extension FlagTable {
-    /// The text of `--help`: the settings by subject, then the flags without effect.
+    /// The text of `--help`: the settings by subject, then the old names and the flags without effect.
     static var helpText: String {
         var text = """
+            Martlet is a replicated key-value store with etcd's v3 API. It takes etcd's flags.
+            For example, this starts one member on port 2379: martlet --data-dir ./data
+
             Usage: martlet [--flag=value ...]
                    martlet gateway start [--flag=value ...]    a TCP proxy; see martlet gateway --help
 
@@ -15,17 +18,21 @@ extension FlagTable {
             """
         for (title, flags) in groups { text += "\n\(title):\n" + flags.map(help).joined() }
 
-        text += "\nAccepted for compatibility with etcd, without effect:\n"
+        text += "\nOld names, which have the effect of their successors:\n" + byReason(oldNames)
+        text += "\nAccepted for compatibility with etcd, without effect:\n" + byReason(restricted + withoutEffect)
+        return text
+    }
+
+    private static func byReason(_ flags: [Flag]) -> String {
         var reasons: [String] = []
         var names: [String: [String]] = [:]
-        for flag in restricted + withoutEffect + oldNames {
-            let reason = reasonForNoEffect(flag)
+        for flag in flags {
+            let reason = explanation(flag)
             if names[reason] == nil { reasons.append(reason) }
             names[reason, default: []].append("--" + flag.name)
         }
 
-        for reason in reasons { text += "  \(reason):\n" + wrapped(names[reason] ?? []) }
-        return text
+        return reasons.map { "  \($0):\n" + wrapped(names[$0] ?? []) }.joined()
     }
 
     static var proxyHelpText: String {
@@ -39,13 +46,13 @@ extension FlagTable {
         return "  --\(flag.name)\(placeholder)\n      \(flag.help)\(defaultText)\n"
     }
 
-    private static func reasonForNoEffect(_ flag: Flag) -> String {
+    private static func explanation(_ flag: Flag) -> String {
         switch flag.effect {
         case .set: flag.help
         case .ignored(let reason): reason
         case .only(let values, let instead):
             values == [""] ? "only when empty: \(instead)" : "only \(values.joined(separator: " or ")): \(instead)"
-        case .renamed(let current): "old name of --\(current), which does have that flag's effect"
+        case .renamed(let current): "old name of --\(current)"
         }
     }
 
