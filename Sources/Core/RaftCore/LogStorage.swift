@@ -22,6 +22,13 @@ package protocol LogStorage {
     /// A snapshot that could be sent now. Its index must not exceed the commit index. Raft ignores a snapshot that is
     /// older than the log's compacted index. Throws `.temporarilyUnavailable` when there is none yet.
     func snapshot() throws(LogStorageError) -> SnapshotMetadata
+    /// Returns whether a member should get the snapshot, although the log has the entries after `index` that it lacks.
+    /// Safety does not depend on the result: to the member, the log looks compacted.
+    func prefersSnapshot(for member: MemberID, after index: LogIndex) -> Bool
+}
+
+extension LogStorage {
+    package func prefersSnapshot(for member: MemberID, after index: LogIndex) -> Bool { false }
 }
 
 /// The storage of a `Raft` that keeps its whole log in memory and has no snapshot to send.

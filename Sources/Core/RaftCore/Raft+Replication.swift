@@ -46,11 +46,14 @@ extension Raft {
         }
     }
 
-    /// Sends one append message, or a snapshot if the log does not reach back far enough. Returns false when nothing
-    /// could be sent.
+    /// Sends one append message, or a snapshot if the log does not reach back far enough or costs far more. Returns
+    /// false when nothing could be sent.
     private mutating func sendAppend(position: Int, shared: inout (from: LogIndex, entries: [Entry])?) -> Bool {
         let progress = tracker.progress[at: position]
         let previous = progress.next.advanced(by: -1)
+
+        let prefersSnapshot = log.storage.prefersSnapshot(for: tracker.progress.members[position], after: previous)
+        if prefersSnapshot, sendSnapshot(position: position) { return true }
 
         let previousTerm: Term
         var entries: [Entry] = []
@@ -116,7 +119,10 @@ extension Raft {
         case .replicate: tracker.progress[at: position].inflights.free(through: message.index)
         case .snapshot:
             // The member may have another image than the one sent. The log must reach back to its last entry.
-            if progress.match >= log.compacted.index { tracker.progress[at: position].becomeReplicate() }
+            let needsSnapshot =
+                progress.match < log.compacted.index
+                || log.storage.prefersSnapshot(for: message.from, after: progress.match)
+            if !needsSnapshot { tracker.progress[at: position].becomeReplicate() }
         }
 
         advanceCommit()

@@ -72,6 +72,14 @@ struct LogMap {
         return runs
     }
 
+    /// The size and the last entry of each stretch between two samples of one segment.
+    var stretches: [(bytes: Int, end: LogIndex)] {
+        zip(samples, samples.dropFirst()).compactMap { sample, next in
+            guard sample.sequence == next.sequence else { return nil }
+            return (bytes: next.offset - sample.offset, end: next.index.advanced(by: -1))
+        }
+    }
+
     func term(at index: LogIndex) -> Term? {
         if index == base { return baseTerm }
         guard index > base, index <= last else { return nil }

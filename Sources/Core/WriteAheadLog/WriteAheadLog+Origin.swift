@@ -47,4 +47,8 @@ extension WriteAheadLog {
     /// The first position of each run of entries with the same term, ascending. Usually starts with the position before
     /// the first entry. Does not read files.
     package var termRuns: [EntryID] { map.termRuns }
+
+    /// The size and the last entry of consecutive stretches of the log, without the last stretch of each segment. Does
+    /// not read files.
+    package var stretches: [(bytes: Int, end: LogIndex)] { map.stretches }
 }

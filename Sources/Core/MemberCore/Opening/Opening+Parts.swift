@@ -57,6 +57,10 @@ extension Opening {
         let replica = Replica(
             configuration: configuration, restored: restored, terms: terms, options: options.replica, random: random)
 
+        for stretch in log.file.stretches where stretch.end <= applied.index {
+            replica.history.choice.logSizes.add(bytes: stretch.bytes, through: stretch.end)
+        }
+
         replica.handle(.founded(bootstrap))
         replica.firstMembers = recovery.firstMembers.map(\.id)
         for member in table.members {

@@ -20,8 +20,10 @@ final class LogHistory: LogStorage {
     private var isReading = false
     /// The snapshot that could be streamed now.
     var offered: SnapshotMetadata?
+    var choice: SnapshotChoice
 
-    init(terms: [EntryID], readBytesMax: Int) {
+    init(terms: [EntryID], readBytesMax: Int, choice: SnapshotChoice) {
+        self.choice = choice
         self.terms = terms
         self.readBytesMax = readBytesMax
     }
@@ -57,6 +59,10 @@ final class LogHistory: LogStorage {
     func snapshot() throws(LogStorageError) -> SnapshotMetadata {
         guard let offered else { throw .temporarilyUnavailable }
         return offered
+    }
+
+    func prefersSnapshot(for member: MemberID, after index: LogIndex) -> Bool {
+        choice.prefersSnapshot(for: member, after: index)
     }
 
     /// The next read to make, if none is under way.

@@ -29,7 +29,9 @@ extension Replica {
         case .persisted(let index):
             // The backend may persist entries before the apply thread has reported them as applied.
             persisted = max(persisted, index)
-        case .logBegins(let index): logStart = max(logStart, index)
+        case .logBegins(let index):
+            logStart = max(logStart, index)
+            history.choice.logSizes.forget(before: logStart)
         case .logEntries(let entries):
             history.respond(entries)
             raft.retryReplication()
@@ -48,7 +50,9 @@ extension Replica {
         case .connected(let member):
             nonces.forget(member)
             connected(to: member)
-        case .snapshotSent(let member, let succeeded): raft.reportSnapshot(to: member, succeeded: succeeded)
+        case .snapshotSent(let member, let succeeded):
+            history.choice.snapshotSent(to: member, succeeded: succeeded, commit: raft.commit)
+            raft.reportSnapshot(to: member, succeeded: succeeded)
         case .abdicate: raft.abdicate()
         case .acceptLoss: acceptLoss()
         }
@@ -129,6 +133,7 @@ extension Replica {
             if asksForVote, isAcceptingLoss {
                 hear(message.from, last: message.candidateLastEntry, bootstrap: message.bootstrap)
             }
+            noteResponse(message)
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {
             // The sender caused this error, so it is not an invariant failure of this process.
@@ -228,6 +233,7 @@ extension Replica {
 
             follow(committed: ready.committed)
             backlog.add(ready.committed)
+            history.choice.logSizes.add(bytes: ready.committed.reduce(0) { $0 + $1.sizeBytes }, through: handedOut)
             // Usually this round has no committed entries yet, and assigning the array avoids a copy.
             if actions.committed.isEmpty {
                 actions.committed = ready.committed
@@ -250,6 +256,7 @@ extension Replica {
             actions.notes.append(.roleChanged(softState, term: raft.term))
             if softState.role == .leader {
                 if readyIndex == nil { readyIndex = raft.lastIndex }
+                history.choice.beginLeading(at: moment)
             } else {
                 readyIndex = nil
                 history.forget()

@@ -86,7 +86,8 @@ package final class Replica {
         random: PRNG
     ) {
         self.options = options
-        let history = LogHistory(terms: terms, readBytesMax: options.logReadBytesMax)
+        let choice = SnapshotChoice(missedBytesMin: options.missedBytesMin, electionTicks: configuration.electionTicks)
+        let history = LogHistory(terms: terms, readBytesMax: options.logReadBytesMax, choice: choice)
         self.history = history
 
         var restored = restored
@@ -187,6 +188,18 @@ package final class Replica {
         hasPeers =
             state.voters.contains { $0 != raft.id } || state.votersOutgoing.contains { $0 != raft.id }
             || state.learners.contains { $0 != raft.id }
+    }
+
+    var moment: SnapshotChoice.Moment { SnapshotChoice.Moment(tick: tick, commit: raft.commit) }
+
+    /// Lets a leader notice that a member has returned.
+    func noteResponse(_ message: Message) {
+        let isResponse = message.type == .appendResponse || message.type == .heartbeatResponse
+        guard isResponse, isLeader, message.term == raft.term, raft.isMember(message.from) else { return }
+
+        let match: LogIndex = raft.match(of: message.from)
+        let snapshot: LogIndex = history.offered?.index ?? .zero
+        history.choice.hear(message.from, at: moment, match: match, snapshot: snapshot)
     }
 
     /// Tells Raft which snapshot it can offer. The image that is sent later may be newer.

@@ -114,6 +114,9 @@ package struct LogRead: Sendable, Hashable {
 package struct ReplicaOptions: Sendable {
     /// Bytes of applied entries that a leader keeps in memory for members that lack them.
     package var recentEntriesBytesMax = 32 << 20
+    /// A returning member that has missed fewer bytes of the log gets them, however small the store is. See
+    /// `SnapshotChoice`.
+    package var missedBytesMin = 16 << 20
     /// While more bytes of committed entries wait for the state machine, a leader refuses proposals with
     /// `.uncommittedBytesExceeded`, and a follower accepts no entries.
     package var unappliedBytesMax = 96 << 20

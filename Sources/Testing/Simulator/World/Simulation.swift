@@ -142,6 +142,7 @@ package final class Simulation {
             core.store.verifiedAtOpeningBytesMax = 0
             core.store.batchDeletionsMax = 40
             core.store.largeDeletionKeysMin = 2
+            core.replica.missedBytesMin = 500
         }
 
         if options.bug == .reuseTerms { core.firstTermStepMax = 1 }
