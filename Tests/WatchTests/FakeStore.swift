@@ -82,7 +82,7 @@ final class FakeStore: TestStore, WatchSource {
     private var revisions: [RevisionEvents] = []
     private var records: [Bytes: Bytes] = [:]
     private(set) var compactRevision: Int64 = -1
-    private var tailStart: Int64 = 2
+    private(set) var tailStart: Int64 = 2
     var identity = WatchIdentity(clusterID: 0xcafe, memberID: 0xbeef, raftTerm: 7)
     var historyError: StoreError?
     private(set) var historyReads = 0
@@ -124,6 +124,20 @@ final class FakeStore: TestStore, WatchSource {
     func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes? {
         if let historyError { throw historyError }
         guard revision >= compactRevision else { return nil }
+        return record(of: key, atPinned: revision)
+    }
+
+    func recordBytes(of key: UnsafeRawBufferPointer, at revision: Int64) -> Int {
+        record(of: key, atPinned: revision)?.count ?? 0
+    }
+
+    /// A compaction of this store removes nothing, so any value serves as a pin.
+    func pin(_ revision: Int64) -> (any Sendable)? {
+        guard revision >= compactRevision else { return nil }
+        return revision
+    }
+
+    func record(of key: UnsafeRawBufferPointer, atPinned revision: Int64) -> Bytes? {
         let key = Bytes(copying: key)
         for entry in revisions[..<Int(revision - 1)].reversed() {
             for event in entry.events where event.withKey({ Bytes(copying: $0) }) == key {
@@ -139,12 +153,13 @@ final class FakeStore: TestStore, WatchSource {
     }
 
     func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
+        after: Int64, maxBytes: Int, limits: WatchConfiguration, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         historyReads += 1
         if let historyError { throw historyError }
         guard after + 1 >= compactRevision else { throw .compacted(compactRevision: compactRevision) }
-        var taken = take(after: after, through: currentRevision, maxRevisions: maxRevisions, maxBytes: maxBytes)
+        var taken = take(
+            after: after, through: currentRevision, maxRevisions: limits.historyRevisionsMax, maxBytes: maxBytes)
         for revision in taken.indices where !wantPrevious || taken[revision].main - 1 < compactRevision {
             var events = taken[revision].events
             for index in events.indices { events[index].previous = nil }
@@ -153,8 +168,8 @@ final class FakeStore: TestStore, WatchSource {
         return (taken, taken.last?.main ?? after)
     }
 
-    func slice(of main: Int64, from sub: UInt32, maxEvents: Int) -> EventSlice? {
-        main < compactRevision ? nil : revisions[Int(main) - 2].slice(from: sub, maxEvents: maxEvents)
+    func slice(ofPinned main: Int64, from sub: UInt32, maxEvents: Int, maxBytes: Int) -> EventSlice {
+        revisions[Int(main) - 2].slice(from: sub, maxEvents: maxEvents)
     }
 
     private func take(after: Int64, through: Int64, maxRevisions: Int, maxBytes: Int) -> [RevisionEvents] {

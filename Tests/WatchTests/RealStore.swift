@@ -63,6 +63,15 @@ final class RealStore: TestStore {
 
     func shortenTail() throws { try persist(batches: Int.max) }
 
+    /// Removes all that the compactions and the pins allow.
+    func sweep() throws {
+        try shortenTail()
+        for _ in 0..<3 {
+            _ = store.sweepStep(maxKeys: .max)
+            try shortenTail()
+        }
+    }
+
     func advanceReads() throws -> Bool {
         let (reads, finished) = (disk.reads, disk.finished)
         (disk.reads, disk.finished) = ([], reads.map(\.then))

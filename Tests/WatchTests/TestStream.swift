@@ -53,10 +53,20 @@ final class TestSink: WatchStreamSink {
     private(set) var bufferedBytes = 0
     private(set) var bufferedBytesMax = 0
     private var buffered: [Response] = []
+    /// The first parts of a response, its announced size, and the bytes of these parts that the client has not read.
+    private(set) var incomplete: [UInt8] = []
+    private var announcedBytes = 0
+    private var unreadPartBytes = 0
+    /// The number of times that the hub has asked for room.
+    private(set) var roomChecks = 0
 
-    var isWritable: Bool { bufferedBytes < highMark }
+    var isWritable: Bool {
+        roomChecks += 1
+        return bufferedBytes + unreadPartBytes < highMark
+    }
 
     func send(size: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        if !incomplete.isEmpty { Issue.record("a response interrupts another") }
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 1)
         defer { memory.deallocate() }
         fill(memory)
@@ -69,11 +79,33 @@ final class TestSink: WatchStreamSink {
         }
     }
 
+    func beginResponse(size: Int, prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        incomplete = [UInt8](repeating: 0, count: prefixSize)
+        incomplete.withUnsafeMutableBytes { fill($0) }
+        announcedBytes = size
+    }
+
+    func continueResponse(_ events: EncodedEvents, isLast: Bool) {
+        incomplete += events.bytes
+        unreadPartBytes += events.count
+        guard isLast else { return }
+
+        let whole = exchange(&incomplete, with: [])
+        unreadPartBytes = 0
+        #expect(whole.count == announcedBytes)
+        send(size: whole.count) { $0.copyBytes(from: whole) }
+    }
+
+    func transferBegan(_ transfer: LargeTransfer) {}
+
+    func transferEnded(isComplete: Bool) { #expect(isComplete) }
+
     /// Removes and returns up to `count` responses.
     func read(_ count: Int = Int.max) -> [Response] {
         let taken = Array(buffered.prefix(count))
         buffered.removeFirst(taken.count)
         for response in taken { bufferedBytes -= response.size }
+        if buffered.isEmpty { unreadPartBytes = 0 }
         return taken
     }
 }
@@ -95,6 +127,16 @@ final class SharingSink: WatchStreamSink {
         self.events.append(events)
         bytes += prefixSize + range.count
     }
+
+    func beginResponse(size: Int, prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        send(size: prefixSize, fill)
+    }
+
+    func continueResponse(_ events: EncodedEvents, isLast: Bool) { self.events.append(events) }
+
+    func transferBegan(_ transfer: LargeTransfer) {}
+
+    func transferEnded(isComplete: Bool) { #expect(isComplete) }
 }
 
 /// A watch stream with its sink, and methods for the client's requests.
@@ -158,8 +200,8 @@ final class TestHub {
     }
 
     /// Tells the hub about all revisions, and runs its turns.
-    func publish(_ store: any TestStore) throws {
+    func publish(_ store: any TestStore, readsDisk: Bool = false) throws {
         hub.newRevisions(upTo: store.currentRevision)
-        try settle()
+        repeat { try settle() } while try readsDisk && store.advanceReads()
     }
 }

@@ -61,7 +61,7 @@ import Testing
 
     @Test("the responses for a large revision are not all in memory at once") func largeResponses() throws {
         var configuration = WatchConfiguration()
-        (configuration.revisionEventsMax, configuration.unfinishedBytesMax) = (20, 100)
+        (configuration.revisionEventsMax, configuration.sliceEventsMax) = (20, 100)
         let test = TestHub(store, configuration)
         let stream = TestStream(test.hub)
         for end: Bytes in ["l", "m", "n"] { stream.create("k", end: end) }

@@ -75,7 +75,7 @@ struct WatchSimulation {
         configuration.historyRevisionsMax = random.next(in: 1..<30)
         configuration.turnScansMax = random.next(in: 1..<5)
         configuration.turnResponsesMax = random.next(in: 1..<30)
-        configuration.laggingExaminedMax = random.next(in: 1..<20)
+        configuration.revisionBytesMax = random.next(in: 1..<20) * 200
         configuration.turnBytesMax = random.next(in: 1..<8000)
         configuration.fragmentBytesMax = random.next(in: 100..<600)
         configuration.progressIntervalNanoseconds = 50
@@ -83,7 +83,7 @@ struct WatchSimulation {
         if random.chance(oneIn: 2) {
             configuration.revisionEventsMax = random.next(in: 1..<5)
             configuration.sliceEventsMax = random.next(in: 1..<4)
-            configuration.unfinishedBytesMax = random.next(in: 0..<1000)
+            configuration.revisionBytesMax = random.next(in: 0..<1000)
         }
         self.configuration = configuration
         self.store = store
@@ -165,6 +165,8 @@ struct WatchSimulation {
         let index = random.next(in: 0..<streams.count)
         // The hub may have cancelled watches, which frees their IDs. The client must know this before it chooses an ID.
         receive(index, Int.max)
+        // Like the server, take no further request while a reply waits behind a large revision.
+        guard streams[index].replies.isEmpty else { return }
         let plan = plan()
         let isTaken = plan.chosenID != 0 && streams[index].openIDs.contains(plan.chosenID)
         let isRefused = plan.start < 0 || plan.isEmptyRange || isTaken
@@ -202,6 +204,7 @@ struct WatchSimulation {
         guard !streams.isEmpty else { return }
         let index = random.next(in: 0..<streams.count)
         receive(index, Int.max)
+        guard streams[index].replies.isEmpty else { return }
         let id = Int64(random.next(in: 0..<12))
         if streams[index].openIDs.remove(id) != nil { streams[index].replies.append(.canceled(id)) }
         #expect(streams[index].client.stream.cancel(watchID: id) == .accepted)

@@ -1,7 +1,18 @@
-import Glibc
 import MartletMVCC
 import MartletPrimitives
 import MartletWire
+
+extension Event {
+    /// True if the key did not exist before.
+    var isCreation: Bool {
+        if isDelete { return false }
+
+        return withRecord { record in
+            guard let view = try? KeyValueView(decoding: record) else { return true }
+            return view.createRevision == view.modRevision
+        }
+    }
+}
 
 /// The events of one read from the store, as one list in the order of their revisions.
 struct EventBatch {
@@ -22,15 +33,7 @@ struct EventBatch {
 
     /// Returns whether the key had a previous version that the event does not carry. That happens if the store did not
     /// keep previous records at the time, if the record was not in memory, and in a large deletion.
-    func lacksPrevious(_ index: Int) -> Bool {
-        guard events[index].previous == nil else { return false }
-        if events[index].isDelete { return true }
-
-        return events[index].withRecord { record in
-            guard let view = try? KeyValueView(decoding: record) else { return false }
-            return view.createRevision != view.modRevision
-        }
-    }
+    func lacksPrevious(_ index: Int) -> Bool { events[index].previous == nil && !events[index].isCreation }
 
     mutating func setPrevious(_ index: Int, _ record: Bytes) { events[index].previous = record }
 
@@ -51,24 +54,17 @@ struct EventBatch {
 /// The encoded events of a large response. All streams that send them share this object until their clients have read
 /// them. Owner: the hub's event loop.
 package final class EncodedEvents {
-    private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private let memory: UnsafeMutableRawBufferPointer
     /// The number of streams that still have to send a part of the events. The transport updates the count.
     package var holderCount = 0
 
     /// Makes `count` bytes. `fill` writes all of them.
     init(count: Int, fill: (UnsafeMutableRawBufferPointer) -> Void) {
-        append(count: count, fill: fill)
+        memory = .allocate(byteCount: count, alignment: 8)
+        fill(memory)
     }
 
-    deinit { free(memory.baseAddress) }
-
-    /// Adds `count` bytes, before any stream has the object. `realloc` moves large blocks without copying them.
-    fileprivate func append(count: Int, fill: (UnsafeMutableRawBufferPointer) -> Void) {
-        let start = memory.count
-        guard let base = realloc(memory.baseAddress, max(1, start + count)) else { invariantFailed("out of memory") }
-        memory = UnsafeMutableRawBufferPointer(start: base, count: start + count)
-        fill(UnsafeMutableRawBufferPointer(rebasing: memory[start...]))
-    }
+    deinit { memory.deallocate() }
 
     package var count: Int { memory.count }
     package var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(memory) }
@@ -87,7 +83,8 @@ final class EventPayload {
     /// The encoded fields of a small payload.
     private let memory: UnsafeMutableRawBufferPointer
     private var isEncoded = false
-    private var wantsPrevious = false
+    /// The events after this revision are encoded with their previous values.
+    private var previousAfter = Int64.max
     /// The encoded fields of a large payload.
     private(set) var shared: EncodedEvents?
     private var sharedPayloads = SharedPayloads()
@@ -105,21 +102,24 @@ final class EventPayload {
     @inline(__always)
     func isWorthEncoding(forWatchers watcherCount: Int) -> Bool { watcherCount > 1 || isLarge }
 
-    /// Selects those events of `pending`, a list of indexes into `batch`, that `options` do not exclude.
-    func select(_ pending: [Int], _ options: EventOptions, from batch: borrowing EventBatch) {
+    /// Selects those events of `pending`, a list of indexes into `batch`, that the variant does not exclude.
+    func select(_ pending: [Int], for variant: WatcherVariant, from batch: borrowing EventBatch) {
         selected.removeAll(keepingCapacity: true)
         offsets.removeAll(keepingCapacity: offsets.count <= 4096)
         offsets.append(0)
         isEncoded = false
         shared = nil
-        wantsPrevious = options.contains(.previous)
+
+        let options = variant.options
+        previousAfter = .max
+        if options.contains(.previous) { previousAfter = variant.compactedStart }
 
         var end = 0
         for index in pending where !options.excludes(isDelete: batch.events[index].isDelete) {
             let event = batch.events[index]
             end += EventCodec.fieldSize(
                 isDelete: event.isDelete, recordCount: event.recordCount,
-                previousCount: wantsPrevious ? event.previous?.count ?? 0 : 0)
+                previousCount: batch.mains[index] > previousAfter ? event.previous?.count ?? 0 : 0)
             selected.append(index)
             offsets.append(end)
         }
@@ -160,24 +160,17 @@ final class EventPayload {
 
         let size = offsets[selected.count]
         if isLarge {
-            shared = sharedPayloads.unify(EncodedEvents(count: size) { writeAll(into: $0, from: batch) })
+            shared = encodeAsObject(from: batch)
         } else {
             writeAll(into: UnsafeMutableRawBufferPointer(rebasing: memory[..<size]), from: batch)
         }
     }
 
-    /// Encodes all selected events as the next part of a response.
-    func append(to response: LargeRevision.Response, from batch: borrowing EventBatch) {
-        let start = response.events.count
-        response.offsets += offsets.dropFirst().map { start + $0 }
-        response.events.append(count: offsets[count]) { writeAll(into: $0, from: batch) }
-    }
-
-    /// Takes a complete response in place of `select` and `encode`.
-    func adopt(_ response: LargeRevision.Response) {
-        offsets = response.offsets
-        shared = isLarge ? sharedPayloads.unify(response.events) : response.events
-        isEncoded = true
+    /// Encodes all selected events into an object that streams can keep. They share it if it is large.
+    func encodeAsObject(from batch: borrowing EventBatch) -> EncodedEvents {
+        let events = EncodedEvents(count: offsets[count]) { writeAll(into: $0, from: batch) }
+        guard isLarge else { return events }
+        return sharedPayloads.unify(events)
     }
 
     private func writeAll(into buffer: UnsafeMutableRawBufferPointer, from batch: borrowing EventBatch) {
@@ -191,6 +184,7 @@ final class EventPayload {
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
         for index in selected[range] {
             let event = batch.events[index]
+            let wantsPrevious = batch.mains[index] > previousAfter
             event.withRecord { record in
                 guard wantsPrevious, let previous = event.previous else {
                     EventCodec.writeField(to: &writer, isDelete: event.isDelete, record: record, previous: none)

@@ -1,16 +1,21 @@
 import MartletPrimitives
 
-/// Finds the watchers of a key. Watchers of a single key take one hash lookup, and watchers of ranges take O(log groups
-/// + matches). The order of the results depends only on the earlier requests. Owner: the hub's event loop.
+/// Finds the watchers of a key. Watchers of a single key take one hash lookup, and watchers of ranges take a search in
+/// O(log groups) trees. The order of the results depends only on the earlier requests. Owner: the hub's event loop.
 ///
-/// Ranges are in a sorted array that serves as a balanced tree, in which each node has the greatest end of its subtree.
-/// New ranges are kept apart, and the array is rebuilt only when there are many of them. Creating and canceling a watch
-/// therefore takes amortized O(log groups).
+/// A tree is a sorted array, in which each node has the greatest end of its subtree. It cannot grow, so new ranges form
+/// a new tree, which absorbs the trees that are not much larger. A range is thus moved O(log groups) times.
 struct RangeMatcher {
+    /// The number of new ranges that a lookup may compare one by one.
+    private static let recentMax = 4
+
     private(set) var groups: [WatchRange: WatcherGroup] = [:]
     private var singleKeys: [Bytes: WatcherGroup] = [:]
-    private var tree = IntervalTree()
-    /// The groups of ranges that were added since `tree` was built.
+    /// Each tree is more than twice as large as the next.
+    private var trees: [IntervalTree] = []
+    /// The number of removed ranges that still have a node in a tree.
+    private var emptyCount = 0
+    /// The groups of ranges that are in no tree yet.
     private var recent: [WatcherGroup] = []
 
     /// Returns the group of watchers of a range, and creates it if needed. Each call must be balanced by one of
@@ -28,20 +33,31 @@ struct RangeMatcher {
         groups.removeValue(forKey: group.range)
         if group.range.end == nil {
             singleKeys.removeValue(forKey: group.range.key)
-        } else if group.slot >= 0 {
-            tree.removeGroup(at: group.slot)
+        } else if let tree = group.tree {
+            trees[tree].removeGroup(at: group.slot)
+            emptyCount += 1
         } else {
-            recent.removeAll { $0 === group }
+            recent.swapAt(group.slot, recent.count - 1)
+            recent[group.slot].slot = group.slot
+            recent.removeLast()
         }
     }
 
-    /// Rebuilds the sorted array if many ranges were added or removed. Must be called before the lookups of a batch.
+    /// Puts the new ranges into a tree, and rebuilds all trees if many ranges were removed. Must be called before the
+    /// lookups of a batch.
     mutating func prepare() {
-        let changesMax = max(4, tree.count / 16)
-        guard recent.count > changesMax || tree.emptyCount > 2 * changesMax else { return }
+        let isSparse = emptyCount > max(2 * Self.recentMax, (groups.count - singleKeys.count) / 8)
+        guard isSparse || recent.count > Self.recentMax else { return }
 
-        tree = IntervalTree(tree.liveGroups + recent)
-        recent = []
+        var merged = exchange(&recent, with: [])
+        while let last = trees.last, isSparse || last.count <= 2 * merged.count {
+            merged += last.liveGroups
+            emptyCount -= last.emptyCount
+            trees.removeLast()
+        }
+
+        for group in merged { group.tree = trees.count }
+        trees.append(IntervalTree(merged))
     }
 
     /// Calls `body` with each group that watches `key`.
@@ -49,7 +65,7 @@ struct RangeMatcher {
         if !singleKeys.isEmpty, let group = singleKeys[Bytes(copying: key)] {
             body(group)
         }
-        tree.forEachMatch(key, body)
+        for index in trees.indices { trees[index].forEachMatch(key, body) }
         for group in recent where group.range.contains(key) {
             body(group)
         }
@@ -61,6 +77,7 @@ struct RangeMatcher {
         if range.end == nil {
             singleKeys[range.key] = group
         } else {
+            group.slot = recent.count
             recent.append(group)
         }
         return group
@@ -97,8 +114,6 @@ private struct IntervalTree {
     private var slots: [Unmanaged<WatcherGroup>?] = []
     private var arena: [UInt8] = []
     private(set) var emptyCount = 0
-
-    init() {}
 
     init(_ groups: [WatcherGroup]) {
         let sorted = groups.sorted { a, b in

@@ -27,6 +27,7 @@ package final class StoreWatchSource: WatchSource {
 
     package var currentRevision: Int64 { store.currentRevision }
     package var compactRevision: Int64 { store.compactRevision }
+    package var tailStart: Int64 { store.tailStart }
     package var identity: WatchIdentity { currentIdentity() }
 
     /// Makes the store keep previous values from now on. This is never switched off again, because other hubs of the
@@ -40,18 +41,34 @@ package final class StoreWatchSource: WatchSource {
     }
 
     package func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
+        after: Int64, maxBytes: Int, limits: WatchConfiguration, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         try reader.historyEvents(
-            after: after, maxRevisions: maxRevisions, maxBytes: maxBytes, maxEvents: maxEvents,
-            wantPrevious: wantPrevious)
+            after: after, maxRevisions: limits.historyRevisionsMax, maxBytes: maxBytes,
+            maxEvents: limits.revisionEventsMax, maxRevisionBytes: limits.revisionBytesMax, wantPrevious: wantPrevious,
+            maxPreviousBytes: limits.previousBytesMax)
     }
 
-    package func slice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice? {
+    package func recordBytes(of key: UnsafeRawBufferPointer, at revision: Int64) -> Int {
+        store.recordBytes(of: key, at: revision)
+    }
+
+    package func pin(_ revision: Int64) -> (any Sendable)? {
+        guard let pin = try? store.pinIfReadable(revision) else { return nil }
+        return pin
+    }
+
+    package func record(of key: UnsafeRawBufferPointer, atPinned revision: Int64) throws(StoreError) -> Bytes? {
+        try reader.record(of: key, atPinned: revision)
+    }
+
+    package func slice(
+        ofPinned main: Int64, from sub: UInt32, maxEvents: Int, maxBytes: Int
+    ) throws(StoreError) -> EventSlice {
         if let recent = store.tailEvents(after: main - 1, through: main, maxBytes: 1)?.first {
             return recent.slice(from: sub, maxEvents: maxEvents)
         }
-        return try reader.historySlice(of: main, from: sub, maxEvents: maxEvents)
+        return try reader.historySlice(ofPinned: main, from: sub, maxEvents: maxEvents, maxBytes: maxBytes)
     }
 
     package func readLater(_ read: @escaping WatchRead, then: @escaping () -> Void) {

@@ -3,24 +3,23 @@ package import MartletPrimitives
 
 /// The limits and intervals of a hub. The limits of a turn keep its duration to about a millisecond.
 package struct WatchConfiguration: Sendable {
-    /// Bytes of events read from the store at once. A larger revision is read whole.
+    /// Bytes of events read from the store at once. The read still completes its last revision.
     package var batchBytesMax = 256 << 10
     /// Bytes of previous values that one read from the disk fetches. It still completes its last revision.
     package var previousBytesMax = 2 << 20
-    /// Events of one revision that one turn handles. The watchers of a larger revision lag while it is encoded in
-    /// slices.
+    /// Events of one revision that one turn handles, and their bytes with the previous values. A revision that exceeds
+    /// either is *large*: its watchers lag while it is measured and sent in slices.
     package var revisionEventsMax = 16_384
+    package var revisionBytesMax = 8 << 20
     /// Events in one slice of a large revision.
     package var sliceEventsMax = 2048
-    /// The byte limit for the unfinished responses of a large revision, not counting the largest response. Watchers
-    /// beyond the limit wait for another pass.
-    package var unfinishedBytesMax = 16 << 20
+    /// Bytes of events that fit into a gRPC message beside the header. A watcher that needs more for one revision and
+    /// allows no fragments is canceled as compacted.
+    package var responseBytesMax = Int(Int32.max) - 128
     /// Revisions read from history at once.
     package var historyRevisionsMax = 1000
     /// Reads for lagging watchers in one turn.
     package var turnScansMax = 4
-    /// Lagging watchers examined, from the front of the queue on, to find those that can share one read.
-    package var laggingExaminedMax = 4096
     /// Responses sent in one turn. The remaining watchers wait for the next turn.
     package var turnResponsesMax = 1024
     /// Bytes sent in one turn. The response that exceeds the limit is still sent.
@@ -84,6 +83,17 @@ package protocol WatchStreamSink: AnyObject {
     func send(
         prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void, events: EncodedEvents, _ range: Range<Int>)
 
+    /// Begins one `WatchResponse` of `size` bytes with the `prefixSize` bytes that `fill` writes. Only calls of
+    /// `continueResponse` follow until the response is complete.
+    func beginResponse(size: Int, prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void)
+    func continueResponse(_ events: EncodedEvents, isLast: Bool)
+
+    /// Called before the responses for a large revision. They keep history from being removed, so the sink should
+    /// close the stream if its client takes too long.
+    func transferBegan(_ transfer: LargeTransfer)
+    /// Called after these responses. If they could not be completed, the stream must be closed soon.
+    func transferEnded(isComplete: Bool)
+
     /// True if the buffered bytes are below the high-water mark. When the value changes from false to true,
     /// `WatchStream.becameWritable()` must be called.
     var isWritable: Bool { get }
@@ -121,6 +131,8 @@ package protocol WatchSource: AnyObject {
     var currentRevision: Int64 { get }
     /// The oldest revision that can still be read; less than 1 if nothing was compacted.
     var compactRevision: Int64 { get }
+    /// The oldest revision that `tailEvents` can return.
+    var tailStart: Int64 { get }
     var identity: WatchIdentity { get }
 
     /// Asks the store to keep previous values from now on. May be called any number of times. For older events, the hub
@@ -136,15 +148,24 @@ package protocol WatchSource: AnyObject {
     func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes?
 
     /// Returns events like `tailEvents`, but from the store's file. `through` is the last revision that was examined.
-    /// It is at least `after + 1` if that revision is published and no longer in memory. A revision of which more than
-    /// `maxEvents` events are returned may be incomplete.
+    /// It is at least `after + 1` if that revision is published and no longer in memory. A revision that is large by
+    /// `limits` may be incomplete, and previous values beyond `limits.previousBytesMax` may be missing.
     func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
+        after: Int64, maxBytes: Int, limits: WatchConfiguration, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64)
 
-    /// Returns up to `maxEvents` events of a published revision, from a sub revision on; nil if the revision has been
-    /// compacted.
-    func slice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice?
+    /// Returns the size of the record of `key` at `revision`, or 0 if there is none. Never needs the disk.
+    func recordBytes(of key: UnsafeRawBufferPointer, at revision: Int64) -> Int
+
+    /// Keeps the history from `revision` on until the result is released. Returns nil if it has been compacted.
+    func pin(_ revision: Int64) -> (any Sendable)?
+
+    /// Like `record(of:at:)` for a revision that a pin protects, even if it has been compacted since.
+    func record(of key: UnsafeRawBufferPointer, atPinned revision: Int64) throws(StoreError) -> Bytes?
+
+    /// Returns up to `maxEvents` events of a revision that a pin protects, from a sub revision on. A read from the disk
+    /// also ends after about `maxBytes` bytes.
+    func slice(ofPinned main: Int64, from sub: UInt32, maxEvents: Int, maxBytes: Int) throws(StoreError) -> EventSlice
 
     /// Calls `read` on a thread that may wait for the disk, with a source that belongs to that thread. Afterwards calls
     /// `then` on the hub's event loop, but not from within a call of the hub.

@@ -1,4 +1,3 @@
-import DequeModule
 import MartletMVCC
 import MartletPrimitives
 
@@ -24,9 +23,9 @@ enum LoadedScan: Sendable {
 
 /// Lets lagging watchers wait for the disk, while the hub serves all others.
 ///
-/// One read is under way at a time, which bounds the memory. When it is done, all waiting watchers return to the front
-/// of the queue. Those that the read covers are served from its result, and the first of the others begins the next
-/// read. A waiting watcher still lags, so it gets no later event and no progress response.
+/// Each lane has one read under way at a time, which bounds the memory. When it is done, the lane's waiting watchers
+/// return to the queue, and those that the read covers are served from its result. A waiting watcher still lags, so it
+/// gets no later event and no progress response.
 extension WatchHub {
     /// A read from the disk takes at least one more turn, so it covers as much as all scans of a turn from memory.
     var diskBatchBytesMax: Int {
@@ -52,92 +51,65 @@ extension WatchHub {
         return read
     }
 
-    /// Makes a watcher wait for the disk, because its next revision has left the tail. The caller has taken it out of
-    /// the queue.
-    func waitForHistory(_ watcher: Watcher) {
-        wait(watcher)
-        guard diskRead == nil else { return }
+    /// Returns the result of `body`, at once if it needs no disk. Otherwise begins `read`, and returns nil until that
+    /// is done.
+    func readNowOrLater<Value: Sendable>(
+        _ read: inout DiskRead<Value>?, _ body: @escaping @Sendable (any WatchSource) throws(StoreError) -> Value
+    ) throws(StoreError) -> Value? {
+        if read?.isDone == false { return nil }
+        if let done = read.take() { return try done.value() }
 
-        totals.historyScans += 1
-        let first = watcher.next
-        let limits = configuration
-        let bytesMax = diskBatchBytesMax
-        let wantsPrevious = laggingWantsPreviousCount > 0
-
-        diskRead = readLater { (source) throws(StoreError) -> LoadedScan in
-            do throws(StoreError) {
-                let (revisions, through) = try source.historyEvents(
-                    after: first - 1, maxRevisions: limits.historyRevisionsMax, maxBytes: bytesMax,
-                    maxEvents: limits.revisionEventsMax, wantPrevious: wantsPrevious)
-                return .history(revisions, first: first, through: through)
-            } catch {
-                guard case .compacted(let revision) = error else { throw error }
-                return .compacted(max(revision, first + 1))
-            }
+        do throws(StoreError) {
+            return try body(source)
+        } catch {
+            guard case .wouldBlock = error else { throw error }
+            read = readLater(body)
+            return nil
         }
     }
 
-    /// Makes a participant of a scan wait for the disk if it needs the previous value of an event in `lacking`.
-    func waitForPrevious(_ lacking: Set<Int>, in range: ClosedRange<Int64>, among participants: [Watcher]) {
-        let blocked = Set(
-            touchedGroups.filter { $0.pending.contains(where: lacking.contains) }.map(ObjectIdentifier.init))
-        for watcher in participants
-        where watcher.wantsPrevious && blocked.contains(ObjectIdentifier(watcher.variant.group)) {
-            watcher.variant.participants.removeAll()
-            wait(watcher)
-        }
+    /// Begins to read the previous values of some events of `batch`, unless the lane is reading already.
+    func readPrevious(_ indexes: [Int], of range: ClosedRange<Int64>, in lane: ScanLane) {
+        guard lane.read == nil else { return }
 
-        guard diskRead == nil else { return }
         let scanned = batch
-        let indexes = lacking.sorted()
-        let bytesMax = configuration.previousBytesMax
-
-        diskRead = readLater { (source) throws(StoreError) -> LoadedScan in
+        lane.read = readLater { (source) throws(StoreError) -> LoadedScan in
             var batch = scanned
-            var bytes = 0
-            var last = Int64.max
             for index in indexes {
-                // The read stops only between revisions, because the events of a revision are sent together.
-                let main = batch.mains[index]
-                if bytes >= bytesMax, main > last {
-                    batch.truncate(through: main - 1)
-                    return .batch(batch, range.lowerBound...main - 1)
-                }
-
-                last = main
-                guard let previous = try source.previous(of: batch.events[index], at: main) else { continue }
-                batch.setPrevious(index, previous)
-                bytes += previous.count
+                let previous = try source.previous(of: batch.events[index], at: batch.mains[index])
+                if let previous { batch.setPrevious(index, previous) }
             }
             return .batch(batch, range)
         }
     }
 
-    private func wait(_ watcher: Watcher) {
-        watcher.state = .waiting
-        diskWaiters.append(watcher)
+    /// Makes watchers wait for the lane's read. The caller has taken them out of the queue.
+    func wait(_ watchers: ArraySlice<Watcher>, in lane: ScanLane) {
+        for watcher in watchers { watcher.state = .waiting }
+        lane.waiters += watchers
+
+        // Closed watchers leave the list in bulk, so that closing one does not cost a search.
+        if lane.waiters.count > 2 * totals.slowWatchers { lane.waiters.removeAll { $0.state == .closed } }
     }
 
-    /// Returns the waiting watchers to the queue, and serves those that the finished read covers.
-    func resume(after read: DiskRead<LoadedScan>, _ budget: inout TurnBudget) throws(StoreError) {
-        let waiters = diskWaiters.filter { $0.state == .waiting }
-        diskRead = nil
-        diskWaiters = []
-        closedDiskWaiters = 0
-        wasOnDisk = true
+    /// Returns the lane's waiting watchers to the queue, and begins to serve those that the finished read covers.
+    func resume(_ lane: ScanLane, after read: DiskRead<LoadedScan>) throws(StoreError) {
+        for watcher in lane.waiters where watcher.state == .waiting { lagging.add(watcher) }
+        lane.read = nil
+        lane.waiters = []
+        lane.wasOnDisk = true
 
-        for watcher in waiters { watcher.state = .queued }
-        lagging.prepend(contentsOf: waiters)
+        try scan(try read.value(), in: lane)
+    }
 
-        switch try read.value() {
+    func scan(_ loaded: LoadedScan, in lane: ScanLane) throws(StoreError) {
+        switch loaded {
         case .compacted(let revision): noteCompaction(to: revision)
         case .history(let revisions, let first, let through):
-            if min(through, position) >= first {
-                try scan(revisions, first...min(through, position), &budget)
-            }
-        case .batch(let loaded, let range):
-            batch = loaded
-            try serveBatch(range, &budget)
+            if min(through, position) >= first { try scan(revisions, first...min(through, position), in: lane) }
+        case .batch(let completed, let range):
+            batch = completed
+            try scanBatch(range, in: lane)
         }
     }
 }
@@ -146,5 +118,23 @@ extension WatchSource {
     /// The record that the key of an event of revision `main` had before that revision.
     func previous(of event: Event, at main: Int64) throws(StoreError) -> Bytes? {
         try event.withKey { (key) throws(StoreError) in try record(of: key, at: main - 1) }
+    }
+
+    /// The size of that record; 0 if there is none.
+    func previousBytes(of event: Event, at main: Int64) -> Int {
+        event.withKey { recordBytes(of: $0, at: main - 1) }
+    }
+
+    func loadHistory(
+        from first: Int64, maxBytes: Int, limits: WatchConfiguration, wantPrevious: Bool
+    ) throws(StoreError) -> LoadedScan {
+        do throws(StoreError) {
+            let (revisions, through) = try historyEvents(
+                after: first - 1, maxBytes: maxBytes, limits: limits, wantPrevious: wantPrevious)
+            return .history(revisions, first: first, through: through)
+        } catch {
+            guard case .compacted(let revision) = error else { throw error }
+            return .compacted(max(revision, first + 1))
+        }
     }
 }

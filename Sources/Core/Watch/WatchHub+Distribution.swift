@@ -23,7 +23,7 @@ extension WatchHub {
     }
 
     private func distribute(_ group: WatcherGroup, _ variant: WatcherVariant, _ budget: inout TurnBudget) {
-        payload.select(group.pending, variant.options, from: batch)
+        payload.select(group.pending, for: variant, from: batch)
         guard payload.count > 0 else { return }
         let first = batch.mains[payload.selected[0]]
 
@@ -95,8 +95,12 @@ extension WatchHub {
         let size = header.count + ProtoSize.int64(2, id) + payload.size(range)
 
         if let events = payload.shared, payload.isLarge(range) {
-            guard watcher.stream.isWritable else { return false }
-            sendShared(events, range, size: size, to: watcher, &budget)
+            guard watcher.stream.isWritable, let sink = watcher.stream.sink else { return false }
+            if watcher.isFragmented, size >= configuration.fragmentBytesMax {
+                sendFragments(events, range, isLast: true, id: id, to: sink, &budget)
+            } else {
+                sendShared(events, range, isFragment: false, id: id, to: sink, &budget)
+            }
         } else if let events = payload.encoded(range) {
             // The encoded events are copied, without reference counting for each watcher.
             let isSent = watcher.stream.offer(size: size) { buffer in
@@ -125,18 +129,14 @@ extension WatchHub {
         return true
     }
 
-    /// Sends shared events: `size` bytes in one response, or in fragments if the watcher asked for them and the
-    /// response is large. All fragments leave together, because the client can use them only when the response is
-    /// complete.
-    private func sendShared(
-        _ events: EncodedEvents, _ range: Range<Int>, size: Int, to watcher: Watcher, _ budget: inout TurnBudget
+    /// Sends shared events in fragments, even if the stream has no room for all of them.
+    ///
+    /// - Parameter isLast: True if these events complete the response.
+    func sendFragments(
+        _ events: EncodedEvents, _ range: Range<Int>, isLast: Bool, id: Int64, to sink: any WatchStreamSink,
+        _ budget: inout TurnBudget
     ) {
-        let needsFragments = watcher.isFragmented && range.count > 1 && size >= configuration.fragmentBytesMax
-        guard needsFragments else {
-            return sendShared(events, range, isFragment: false, to: watcher, &budget)
-        }
-
-        let overhead = headerField.count + ProtoSize.int64(2, watcher.id) + ProtoSize.bool(7, true)
+        let overhead = headerField.count + ProtoSize.int64(2, id) + ProtoSize.bool(7, true)
         var start = range.lowerBound
         while start < range.upperBound {
             // A fragment takes its first event even if that event exceeds the limit.
@@ -147,7 +147,7 @@ extension WatchHub {
                 stop += 1
             }
 
-            sendShared(events, start..<stop, isFragment: stop < range.upperBound, to: watcher, &budget)
+            sendShared(events, start..<stop, isFragment: stop < range.upperBound || !isLast, id: id, to: sink, &budget)
             start = stop
         }
     }
@@ -155,9 +155,9 @@ extension WatchHub {
     /// Sends one response with shared events. Spends only the bytes that are written for this watcher. The caller
     /// spends the bytes of the events, once for all watchers.
     private func sendShared(
-        _ events: EncodedEvents, _ range: Range<Int>, isFragment: Bool, to watcher: Watcher, _ budget: inout TurnBudget
+        _ events: EncodedEvents, _ range: Range<Int>, isFragment: Bool, id: Int64, to sink: any WatchStreamSink,
+        _ budget: inout TurnBudget
     ) {
-        let id = watcher.id
         let header = headerField
         let prefixSize = header.count + ProtoSize.int64(2, id) + ProtoSize.bool(7, isFragment)
         let writePrefix = { (buffer: UnsafeMutableRawBufferPointer) in
@@ -168,7 +168,7 @@ extension WatchHub {
             writer.finish()
         }
 
-        watcher.stream.push(prefixSize: prefixSize, writePrefix, events: events, payload.byteRange(range))
+        sink.send(prefixSize: prefixSize, writePrefix, events: events, payload.byteRange(range))
         budget.spend(responses: 1, bytes: prefixSize)
     }
 }

@@ -1,156 +1,149 @@
-import DequeModule
 import MartletMVCC
 import MartletPrimitives
+import MartletWire
 
-/// The unfinished responses for a revision with more than `revisionEventsMax` events.
-struct LargeRevision {
-    /// The events for the watchers of one variant, and the offsets at which they begin and end.
-    final class Response {
-        let events = EncodedEvents(count: 0) { _ in }
-        var offsets = [0]
-    }
-
+/// A revision that no compaction removes while this value exists, so that each pass over it finds the same events.
+struct PinnedRevision: Sendable {
     let main: Int64
-    /// The sub revision at which the next slice begins.
-    var nextSub: UInt32 = 0
-    /// The read of the next slice, or of its previous values, from the disk.
-    var read: DiskRead<EventSlice?>?
-    let participants: [Watcher]
-    /// Keeps the participants' groups alive, because watchers can be canceled between turns.
-    let groups: [WatcherGroup]
-    /// The responses by variant.
-    var responses: [ObjectIdentifier: Response] = [:]
+    /// False if the previous values had already been compacted.
+    let hasPrevious: Bool
+    private let pin: any Sendable
 
-    /// Limits the size of all responses except the largest. The watchers of a dropped response wait for another pass.
-    mutating func dropResponses(above bytesMax: Int) {
-        let sizes = responses.values.map(\.events.count)
-        guard let largest = sizes.max(), sizes.reduce(0, +) - largest > bytesMax else { return }
+    /// Returns nil if the revision has been compacted.
+    init?(_ main: Int64, in source: any WatchSource) {
+        let earlier = source.pin(main - 1)
+        guard let pin = earlier ?? source.pin(main) else { return nil }
 
-        // The responses are considered in the order of the participants, because a dictionary's order must decide
-        // nothing.
-        var unseen = responses
-        var bytesLeft = bytesMax
-        var hasLargest = false
-        for variant in participants.map(\.variant) {
-            guard let size = unseen.removeValue(forKey: ObjectIdentifier(variant))?.events.count else { continue }
-            if size == largest, !hasLargest {
-                hasLargest = true
-            } else if size <= bytesLeft {
-                bytesLeft -= size
-            } else {
-                responses[ObjectIdentifier(variant)] = nil
-                variant.participants.removeAll()
-            }
-        }
+        self.main = main
+        self.pin = pin
+        hasPrevious = earlier != nil
     }
 }
 
-/// Encodes a large revision in slices, one in each turn. One request can delete a million keys, and the loop's other
-/// calls must not wait for a million events. Other lagging watchers do wait.
-extension WatchHub {
-    func isLarge(_ revision: RevisionEvents) -> Bool { revision.count > configuration.revisionEventsMax }
+/// The size and the position of a variant's events in a large revision.
+struct ResponseExtent {
+    /// The size of the encoded events.
+    var bytes = 0
+    /// No earlier sub revision has one of the events.
+    var firstSub: UInt32 = 0
+    /// The number of the revision's events from the first of these events to the last.
+    var span = 0
+}
 
-    func beginLargeRevision(_ main: Int64, for participants: [Watcher]) {
-        largeRevision = LargeRevision(main: main, participants: participants, groups: participants.map(\.variant.group))
+/// A large revision whose responses are being measured.
+struct LargeRevision {
+    let revision: PinnedRevision
+    let watchers: [Watcher]
+    /// Keeps the watchers' groups alive, because watchers can be canceled between turns.
+    let groups: [WatcherGroup]
+    /// The sub revision at which the next slice begins.
+    var nextSub: UInt32 = 0
+    /// The read of the next slice from the disk.
+    var read: DiskRead<EventSlice>?
+}
+
+/// One request can delete a million keys, or a gigabyte of values. Such a revision fits neither into a turn nor into
+/// memory, and a gRPC message begins with its length. So a first pass measures the responses of all watchers, one slice
+/// in each turn, with the sizes of previous values from the key index. `WatchHub+Transfer.swift` then sends them.
+extension WatchHub {
+    func isLarge(_ revision: RevisionEvents) -> Bool {
+        let count = revision.count
+        guard count > 1 else { return false }
+        return count > configuration.revisionEventsMax || revision.memoryBytes > configuration.revisionBytesMax
     }
 
-    /// Encodes the next slice, and sends the responses after the last one. Returns nil when no work is left.
-    func advance(_ large: consuming LargeRevision, _ budget: inout TurnBudget) throws(StoreError) -> LargeRevision? {
-        if large.read?.isDone == false { return large }
+    /// Begins to measure a revision for the queued watchers that need it next.
+    func beginLargeRevision(_ main: Int64) {
+        // If the revision was compacted meanwhile, its watchers stay in the queue and are canceled there.
+        guard let revision = PinnedRevision(main, in: source) else { return noteCompaction(to: main + 1) }
 
-        let main = large.main
+        var watchers: [Watcher] = []
+        for watcher in lagging.takeAll(at: main) {
+            if watcher.stream.isWritable {
+                watcher.variant.extent = ResponseExtent()
+                watchers.append(watcher)
+            } else {
+                watcher.stream.park(watcher)
+            }
+        }
+
+        guard !watchers.isEmpty else { return }
+        largeRevision = LargeRevision(revision: revision, watchers: watchers, groups: watchers.map { $0.variant.group })
+    }
+
+    /// Measures the next slice, and begins the transfers after the last one. Returns nil when no work is left.
+    func measure(_ large: consuming LargeRevision) throws(StoreError) -> LargeRevision? {
+        let revision = large.revision
         let sub = large.nextSub
         let eventsMax = configuration.sliceEventsMax
-        let next: EventSlice?
-        do throws(StoreError) {
-            if let read = large.read.take() {
-                next = try read.value()
-            } else {
-                next = try source.slice(of: main, from: sub, maxEvents: eventsMax)
-            }
-        } catch {
-            guard case .wouldBlock = error else { throw error }
-            large.read = readLater { (source) throws(StoreError) -> EventSlice? in
-                try source.slice(of: main, from: sub, maxEvents: eventsMax)
-            }
-            return large
-        }
+        let bytesMax = diskBatchBytesMax
 
-        // There is no slice if the revision was compacted meanwhile. `firstServable` then cancels its watchers.
-        guard let slice = next else {
-            noteCompaction(to: large.main + 1)
-            withExtendedLifetime(large.groups) { release(large.participants) }
-            return nil
+        let slice = try readNowOrLater(&large.read) { (source) throws(StoreError) -> EventSlice in
+            try source.slice(ofPinned: revision.main, from: sub, maxEvents: eventsMax, maxBytes: bytesMax)
         }
+        guard let slice else { return large }
 
-        batch.fill([RevisionEvents(main: large.main, events: slice.events)], through: large.main)
-        match { $0.hasParticipants }
-        let lacking = try completePrevious()
-        guard lacking.isEmpty else {
-            // This slice is handled again when its previous values have been read.
-            large.read = readPrevious(lacking.sorted(), of: slice, at: main)
-            for group in touchedGroups { group.pending.removeAll(keepingCapacity: true) }
-            endDistribution()
-            return large
+        batch.fill([RevisionEvents(main: revision.main, events: slice.events)], through: revision.main)
+        match { group in group.variants.contains { $0.extent != nil } }
+        for group in touchedGroups {
+            for variant in group.variants { extend(variant, by: group.pending, from: sub, of: revision) }
+            group.pending.removeAll(keepingCapacity: true)
         }
-
-        appendBatch(to: &large)
         endDistribution()
 
         guard let next = slice.nextSub else {
-            finish(large, &budget)
+            finish(large)
             return nil
         }
         large.nextSub = next
         return large
     }
 
-    /// Encodes the matched events of `batch`, and appends them to the unfinished response of each variant.
-    private func appendBatch(to large: inout LargeRevision) {
-        var uncheckedBytes = 0
-        for group in touchedGroups {
-            for variant in group.variants where !variant.participants.isEmpty {
-                let response = large.responses[ObjectIdentifier(variant)] ?? LargeRevision.Response()
-                large.responses[ObjectIdentifier(variant)] = response
-                payload.select(group.pending, variant.options, from: batch)
-                payload.append(to: response, from: batch)
+    /// Adds events of `batch`, which begins at the sub revision `sub`, to a variant's extent.
+    private func extend(_ variant: WatcherVariant, by indexes: [Int], from sub: UInt32, of revision: PinnedRevision) {
+        guard var extent = variant.extent else { return }
+        let wantsPrevious = revision.hasPrevious && variant.options.contains(.previous)
 
-                // With many variants, a single slice can exceed the limit.
-                uncheckedBytes += payload.size(0..<payload.count)
-                if uncheckedBytes > configuration.unfinishedBytesMax {
-                    large.dropResponses(above: configuration.unfinishedBytesMax)
-                    uncheckedBytes = 0
-                }
-            }
-            group.pending.removeAll(keepingCapacity: true)
+        for index in indexes where !variant.options.excludes(isDelete: batch.events[index].isDelete) {
+            let event = batch.events[index]
+            var previousCount = 0
+            if wantsPrevious, !event.isCreation { previousCount = source.previousBytes(of: event, at: revision.main) }
+
+            if extent.bytes == 0 { extent.firstSub = sub + UInt32(index) }
+            extent.span = Int(sub) + index + 1 - Int(extent.firstSub)
+            extent.bytes += EventCodec.fieldSize(
+                isDelete: event.isDelete, recordCount: event.recordCount, previousCount: previousCount)
         }
-
-        large.dropResponses(above: configuration.unfinishedBytesMax)
+        variant.extent = extent
     }
 
-    private func readPrevious(_ indexes: [Int], of slice: EventSlice, at main: Int64) -> DiskRead<EventSlice?> {
-        let found = batch.events
-        return readLater { (source) throws(StoreError) -> EventSlice? in
-            var events = found
-            for index in indexes {
-                events[index].previous = try source.previous(of: events[index], at: main)
-            }
-            return (events, slice.nextSub)
-        }
-    }
+    private func finish(_ large: LargeRevision) {
+        let main = large.revision.main
+        var begun: [LargeTransfer] = []
 
-    /// Sends the complete responses. The budget does not stop that, because the pass is too expensive to repeat.
-    private func finish(_ large: LargeRevision, _ budget: inout TurnBudget) {
-        encodeHeader(revision: position)
-        for variant in large.participants.map(\.variant) where !variant.participants.isEmpty {
-            payload.adopt(large.responses[ObjectIdentifier(variant)] ?? LargeRevision.Response())
-            for watcher in variant.participants where watcher.state == .queued {
-                watcher.isServed = payload.count == 0 || send(0, to: watcher, &budget)
+        for watcher in large.watchers where watcher.state == .taken {
+            guard let extent = watcher.variant.extent, extent.bytes > 0 else {
+                putBack(watcher, next: main + 1)
+                continue
             }
-            variant.participants.removeAll()
+            guard watcher.isFragmented || extent.bytes <= configuration.responseBytesMax else {
+                // No message can carry these events. A client that hears of a compaction lists again.
+                watcher.stream.cancelCompacted(watcher, compactRevision: main + 1)
+                continue
+            }
+
+            if watcher.stream.transfer == nil {
+                let transfer = LargeTransfer(large.revision, on: watcher.stream)
+                watcher.stream.transfer = transfer
+                begun.append(transfer)
+            }
+            watcher.stream.transfer?.add(watcher, extent)
         }
 
-        moveServed(among: lagging.count, through: large.main)
-        withExtendedLifetime(large.groups) { release(large.participants) }
+        for watcher in large.watchers { watcher.variant.extent = nil }
+        for transfer in begun {
+            transfer.stream?.sink?.transferBegan(transfer)
+            enqueue(transfer)
+        }
     }
 }

@@ -17,18 +17,18 @@ import MartletWire
 // *parked*. The others wait in a queue and are served in turns until they reach the position; watchers at similar
 // revisions share one read. A watcher begins to lag when it starts at an old revision, when its stream has no room for
 // an event, when a turn's limits are reached before its event is sent, when the tail no longer holds the revisions
-// after the position, when an event lacks the previous value that it wants, or when a revision has too many events for
-// one turn. A lagging watcher that needs the disk *waits* while another thread reads it (`WatchHub+Disk.swift`).
+// after the position, when an event lacks the previous value that it wants, or when a revision is too large for one
+// turn (`WatchHub+LargeRevision.swift`). Another thread makes all reads from the disk (`WatchHub+Disk.swift`).
 //
 // Watchers of the same keys form a *group*, and the watchers of a group with the same options form a *variant*. A
-// *scan* is one read for lagging watchers, and its *participants* are the watchers that it serves.
+// *scan* is one read for lagging watchers, and the queued watchers that need the same revision form a *cohort*.
 //
 // Invariants:
 //  - A watcher is sent the events of its keys in ascending revisions, each once, from its start revision on.
 //  - The events of one revision are in one response or, if the client asked for fragments, in consecutive fragments.
 //  - A progress response with revision r is sent only after all events up to r of the watchers it covers.
 //  - The memory for a watcher does not grow with the number of events that it has yet to be sent. A sink buffers at
-//    most one response (or the small ones of one tick) beyond its high-water mark.
+//    most one response (or the small ones of one tick) beyond its high-water mark, and one part of a large revision.
 //
 // Limits: see `WatchConfiguration`.
 
@@ -49,24 +49,23 @@ package final class WatchHub {
     private(set) var isTurnScheduled = false
 
     var matcher = RangeMatcher()
-    /// The queue of lagging watchers whose stream had room when they were added. Entries whose state has changed since
-    /// are skipped.
-    var lagging = Deque<Watcher>()
+    /// The lagging watchers whose stream had room when they were added.
+    var lagging = LaggingQueue()
+    let tailLane = ScanLane()
+    let historyLane = ScanLane()
+    var isHistoryNext = false
+    /// The scan whose responses have exceeded a turn's budget.
+    var unfinishedScan: Scan?
     /// The large revision that lagging watchers are waiting for.
     var largeRevision: LargeRevision?
-    /// The read from the disk that is under way or not yet used, and the watchers that need the disk, in the order of
-    /// their arrival. `closedDiskWaiters` of them have been closed since.
-    var diskRead: DiskRead<LoadedScan>?
-    var diskWaiters: [Watcher] = []
-    var closedDiskWaiters = 0
-    /// True if the last scan came from the disk.
-    var wasOnDisk = false
+    /// The transfers of large revisions whose stream may have room, in the order of their turns.
+    var transfers = Deque<LargeTransfer>()
     private(set) var streams: [WatchStream] = []
-    /// Streams whose progress request waits for its response.
+    /// Streams whose progress request waits for its response. Some may have been closed since.
     private(set) var progressWaiters: [WatchStream] = []
 
     var totals = WatchCounters()
-    /// The sum of `next` over all lagging watchers, from which `counters` computes `pendingRevisions`.
+    /// The sum of `neededRevision` over all lagging watchers, from which `counters` computes `pendingRevisions`.
     var laggingNextSum: Int64 = 0
     var laggingWantsPreviousCount = 0
 
@@ -139,7 +138,11 @@ package final class WatchHub {
         advance(&budget)
         count(budget)
 
-        // Lagging watchers have a budget of their own, so that new revisions cannot starve them.
+        // Transfers and scans have budgets of their own, so that new revisions cannot starve them.
+        budget = TurnBudget(configuration)
+        try continueTransfers(&budget)
+        count(budget)
+
         budget = TurnBudget(configuration)
         defer { count(budget) }
         try catchUp(&budget)
@@ -210,7 +213,6 @@ package final class WatchHub {
     func becomeLagging(_ watcher: Watcher, next: Int64) {
         watcher.variant.remove(watcher)
         watcher.next = next
-        watcher.state = .parked
 
         watcher.stream.laggingCount += 1
         totals.slowWatchers += 1
@@ -233,33 +235,39 @@ package final class WatchHub {
         if watcher.wantsPrevious { laggingWantsPreviousCount -= 1 }
     }
 
-    /// Adds a parked watcher to the queue if its stream has room. `turn()` serves it later.
+    /// Adds a lagging watcher to the queue if its stream has room, and parks it otherwise. `turn()` serves it later.
     func enqueueIfWritable(_ watcher: Watcher) {
-        guard watcher.stream.isWritable else { return }
-        watcher.state = .queued
-        lagging.append(watcher)
+        guard watcher.stream.isWritable else { return watcher.stream.park(watcher) }
+        lagging.add(watcher)
+    }
+
+    /// Lets a watcher that was taken out of the queue continue at revision `next`.
+    func putBack(_ watcher: Watcher, next: Int64) {
+        laggingNextSum += next - watcher.next
+        watcher.next = next
+
+        if next > position {
+            becomeSynced(watcher)
+        } else {
+            enqueueIfWritable(watcher)
+        }
     }
 
     /// Removes a watcher from the hub. The stream removes it from its own lists.
     func drop(_ watcher: Watcher) {
         switch watcher.state {
         case .synced: watcher.variant.remove(watcher)
-        case .parked, .queued: forgetLagging(watcher)
-        case .waiting:
+        case .parked, .waiting, .taken: forgetLagging(watcher)
+        case .queued:
+            lagging.take(watcher)
             forgetLagging(watcher)
-            closedDiskWaiters += 1
         case .closed: return
         }
         watcher.state = .closed
 
-        // Closed watchers leave the list in bulk, so that closing one does not cost a search.
-        if 2 * closedDiskWaiters > diskWaiters.count {
-            diskWaiters.removeAll { $0.state == .closed }
-            closedDiskWaiters = 0
-        }
-
         totals.watchers -= 1
         totals.watcherBytes -= watcher.variant.group.range.watcherBytes
+        watcher.variant.group.release(watcher.variant)
         matcher.release(watcher.variant.group)
     }
 
@@ -273,7 +281,8 @@ package final class WatchHub {
             last.index = stream.index
         }
 
-        progressWaiters.removeAll { $0 === stream }
+        // Closed streams leave this list in bulk, so that closing one does not cost a search.
+        if progressWaiters.count > 2 * streams.count { progressWaiters.removeAll { $0.sink == nil } }
         totals.streams -= 1
     }
 
@@ -288,7 +297,7 @@ package final class WatchHub {
     }
 
     func scheduleIfNeeded() {
-        guard !isTurnScheduled, position < target || canCatchUp else { return }
+        guard !isTurnScheduled, position < target || canCatchUp || canTransfer else { return }
         isTurnScheduled = true
         scheduleTurn()
     }

@@ -11,7 +11,8 @@ package enum WatchRequestOutcome: Equatable, Sendable {
 
 /// One gRPC Watch stream. Owner: the hub's event loop.
 ///
-/// Requests get their replies in order, before the call returns. The hub sends events and progress responses.
+/// Requests get their replies in order, before the call returns unless a large revision is being sent. The hub sends
+/// events and progress responses.
 package final class WatchStream {
     private let hub: WatchHub
     private(set) var sink: (any WatchStreamSink)?
@@ -23,7 +24,12 @@ package final class WatchStream {
     private var watcherOfID: [Int64: Watcher] = [:]
     private var nextID: Int64 = 0
     var laggingCount = 0
+    /// The watchers that wait for room. Some may have been closed since.
+    private var parked: [Watcher] = []
     private var stalledReplies = 0
+    /// The large revision that is being sent, and the replies that wait for its end.
+    var transfer: LargeTransfer?
+    private var heldReplies: [WatchResponse] = []
 
     private var isProgressRequested = false
     /// True if the stream is in the hub's list of waiting progress requests. It may stay there for a while after its
@@ -39,21 +45,16 @@ package final class WatchStream {
         self.index = index
     }
 
-    /// True if events may be sent now.
-    var isWritable: Bool { sink?.isWritable ?? false }
+    /// True if a new response may be sent now.
+    package var isWritable: Bool { transfer == nil && sink?.isWritable == true }
 
     /// Sends a response if the stream has room. Returns false if it has none.
     @inline(__always)
     func offer(size: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) -> Bool {
-        guard let sink, sink.isWritable else { return false }
+        guard transfer == nil, let sink, sink.isWritable else { return false }
         sink.send(size: size, fill)
         return true
     }
-
-    /// Sends a response with shared events, even if the stream has no room.
-    func push(
-        prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void, events: EncodedEvents, _ range: Range<Int>
-    ) { sink?.send(prefixSize: prefixSize, fill, events: events, range) }
 
     // MARK: Requests
 
@@ -95,15 +96,18 @@ package final class WatchStream {
 
         let start = request.startRevision
         guard start == 0 || start >= hub.compactRevision else {
-            replyCompacted(watchID: id)
+            replyCompacted(watchID: id, compactRevision: hub.compactRevision)
             return outcome
         }
 
         if request.prevKv { hub.source.wantPrevious() }
+        var compactedStart: Int64 = 0
+        if request.prevKv, start == hub.compactRevision { compactedStart = start }
+        let variant = hub.matcher.acquire(range).acquireVariant(EventOptions(request), compactedStart: compactedStart)
 
         // Revision 1 is the empty store and has no events.
         let watcher = Watcher(
-            stream: self, variant: hub.matcher.acquire(range).variant(EventOptions(request)), id: id,
+            stream: self, variant: variant, id: id,
             isFragmented: request.fragment, notifiesProgress: request.progressNotify, startRevision: start,
             next: start == 0 ? current + 1 : max(start, 2))
         insert(watcher)
@@ -146,16 +150,32 @@ package final class WatchStream {
 
     /// Must be called when the sink has become writable again.
     package func becameWritable() {
+        if let transfer {
+            hub.enqueue(transfer)
+            return hub.scheduleIfNeeded()
+        }
         guard isWritable else { return }
 
         stalledReplies = 0
-        if laggingCount > 0 {
-            for watcher in watchers where watcher.state == .parked {
-                hub.enqueueIfWritable(watcher)
-            }
-            hub.scheduleIfNeeded()
+        for watcher in exchange(&parked, with: []) where watcher.state == .parked {
+            hub.enqueueIfWritable(watcher)
         }
+        hub.scheduleIfNeeded()
         respondToProgressIfRequested()
+    }
+
+    /// Makes a lagging watcher wait until the stream has room.
+    func park(_ watcher: Watcher) {
+        watcher.state = .parked
+        parked.append(watcher)
+    }
+
+    /// Continues with everything that has waited for a large revision.
+    func completeTransfer() {
+        transfer.take()?.end()
+        for reply in exchange(&heldReplies, with: []) { send(reply) }
+        sink?.transferEnded(isComplete: true)
+        becameWritable()
     }
 
     /// Closes the stream and releases its sink. Nothing is sent any more. Further calls do nothing.
@@ -164,6 +184,8 @@ package final class WatchStream {
 
         sink = nil
         for watcher in watchers { hub.drop(watcher) }
+        transfer.take()?.end()
+        parked = []
         watchers = []
         watcherOfID = [:]
         isProgressRequested = false
@@ -208,18 +230,17 @@ package final class WatchStream {
     }
 
     /// Cancels a watcher whose next revision has been compacted. The stream stays open.
-    func cancelCompacted(_ watcher: Watcher) {
+    func cancelCompacted(_ watcher: Watcher, compactRevision: Int64) {
         remove(watcher)
-        replyCompacted(watchID: watcher.id)
+        replyCompacted(watchID: watcher.id, compactRevision: compactRevision)
     }
 
-    private func replyCompacted(watchID: Int64) {
-        let compactRevision = hub.compactRevision
+    private func replyCompacted(watchID: Int64, compactRevision: Int64) {
         // The header has revision 0, as in etcd.
-        _ = reply(watchID: watchID, revision: 0) { response in
-            response.canceled = true
-            response.compactRevision = compactRevision
-        }
+        var response = WatchResponse(header: hub.header(revision: 0), watchID: watchID)
+        response.canceled = true
+        response.compactRevision = compactRevision
+        send(response)
     }
 
     // MARK: Progress
@@ -291,6 +312,8 @@ package final class WatchStream {
     }
 
     private func send(_ response: WatchResponse) {
+        guard transfer == nil else { return heldReplies.append(response) }
+
         sink?.send(size: response.encodedSize) { buffer in
             var writer = ProtoWriter(buffer)
             response.write(to: &writer)

@@ -9,8 +9,10 @@ final class Watcher {
         case queued
         /// Lags, and waits until its stream has room.
         case parked
-        /// Lags, and waits in the hub's `diskWaiters`.
+        /// Lags, and waits in a lane's `waiters` for previous values from the disk.
         case waiting
+        /// Lags, and has been taken out of the queue to be sent the events of a scan or of a large revision.
+        case taken
         /// Canceled, or its stream is closed.
         case closed
     }
@@ -26,9 +28,12 @@ final class Watcher {
 
     var state = State.closed
     /// For a lagging watcher, the next revision it needs. For a synced one, the first revision it may be sent: this may
-    /// lie in the future, and is not updated as events are sent.
+    /// lie in the future, and is not updated as events are sent. Nor is it updated while the watcher is queued.
     var next: Int64
-    /// The index in the variant's `synced`.
+    /// The cohort of a queued watcher, and the index in its `members`.
+    var cohort: Cohort?
+    var cohortIndex = 0
+    /// The index in the variant's `synced` or `queued`.
     var variantIndex = 0
     /// The index in the stream's `watchers`.
     var streamIndex = 0
@@ -36,8 +41,6 @@ final class Watcher {
     var hasSentEvents = false
     /// True if a progress notification is due that could not be sent yet.
     var isProgressDue = false
-    /// During a scan: whether the watcher was sent all the events found for it.
-    var isServed = false
 
     init(
         stream: WatchStream, variant: WatcherVariant, id: Int64, isFragmented: Bool, notifiesProgress: Bool,
@@ -53,6 +56,9 @@ final class Watcher {
     }
 
     var wantsPrevious: Bool { variant.options.contains(.previous) }
+
+    /// The next revision that a lagging watcher needs.
+    var neededRevision: Int64 { cohort?.next ?? next }
 
     /// The lowest revision that a progress response may report to this watcher. A watcher with a start revision must
     /// not be told of earlier ones (etcd#20221). Any other watcher already knows the revision in its `created` reply.
@@ -74,13 +80,20 @@ struct EventOptions: OptionSet, Hashable {
 final class WatcherVariant {
     unowned let group: WatcherGroup
     let options: EventOptions
+    /// The compact revision, if the watchers want previous values and have started there; otherwise 0. As in etcd,
+    /// they do not get the compacted values, although the events in memory keep them for earlier watchers.
+    let compactedStart: Int64
+    /// The number of watchers in any state.
+    fileprivate var watcherCount = 0
     private(set) var synced: [Watcher] = []
-    /// During a scan: the lagging watchers that it serves.
-    var participants: [Watcher] = []
+    private(set) var queued: [Watcher] = []
+    /// While a large revision is measured for some of the watchers: the result so far.
+    var extent: ResponseExtent?
 
-    init(group: WatcherGroup, options: EventOptions) {
+    init(group: WatcherGroup, options: EventOptions, compactedStart: Int64) {
         self.group = group
         self.options = options
+        self.compactedStart = compactedStart
     }
 
     func add(_ watcher: Watcher) {
@@ -89,14 +102,29 @@ final class WatcherVariant {
         group.syncedCount += 1
     }
 
-    /// Removes a synced watcher. The last one in the list takes its place.
     func remove(_ watcher: Watcher) {
-        let last = synced.removeLast()
+        Self.remove(watcher, from: &synced)
+        group.syncedCount -= 1
+    }
+
+    func addQueued(_ watcher: Watcher) {
+        watcher.variantIndex = queued.count
+        queued.append(watcher)
+        group.queuedCount += 1
+    }
+
+    func removeQueued(_ watcher: Watcher) {
+        Self.remove(watcher, from: &queued)
+        group.queuedCount -= 1
+    }
+
+    /// Removes a watcher from a list. The last one in the list takes its place.
+    private static func remove(_ watcher: Watcher, from list: inout [Watcher]) {
+        let last = list.removeLast()
         if last !== watcher {
-            synced[watcher.variantIndex] = last
+            list[watcher.variantIndex] = last
             last.variantIndex = watcher.variantIndex
         }
-        group.syncedCount -= 1
     }
 }
 
@@ -115,28 +143,33 @@ struct WatchRange: Hashable {
 /// All watchers of the same keys, so that an event is matched once for all of them. Owner: the hub's event loop.
 final class WatcherGroup {
     let range: WatchRange
-    /// The group has at most one variant for each combination of options.
+    /// Each variant has at least one watcher.
     private(set) var variants: [WatcherVariant] = []
     /// The number of watchers in any state.
     var watcherCount = 0
     var syncedCount = 0
-    /// The index among the matcher's sorted ranges; -1 if the group is not there.
-    var slot = -1
+    var queuedCount = 0
+    /// The index of the matcher's tree that contains the range; nil if it is among the recent ranges.
+    var tree: Int?
+    /// The index within that tree, or among the recent ranges.
+    var slot = 0
     /// During a distribution: the indexes of the matching events in the batch. Otherwise empty.
     var pending: [Int] = []
-    /// During a scan: whether it serves any of the group's watchers.
-    var hasParticipants = false
 
     init(range: WatchRange) { self.range = range }
 
-    var participantsWantPrevious: Bool {
-        variants.contains { $0.options.contains(.previous) && !$0.participants.isEmpty }
+    /// Returns a variant, and creates it if needed. Each call must be balanced by one of `release`.
+    func acquireVariant(_ options: EventOptions, compactedStart: Int64) -> WatcherVariant {
+        let known = variants.first { $0.options == options && $0.compactedStart == compactedStart }
+        let variant = known ?? WatcherVariant(group: self, options: options, compactedStart: compactedStart)
+        if known == nil { variants.append(variant) }
+
+        variant.watcherCount += 1
+        return variant
     }
 
-    func variant(_ options: EventOptions) -> WatcherVariant {
-        if let known = variants.first(where: { $0.options == options }) { return known }
-        let variant = WatcherVariant(group: self, options: options)
-        variants.append(variant)
-        return variant
+    func release(_ variant: WatcherVariant) {
+        variant.watcherCount -= 1
+        if variant.watcherCount == 0 { variants.removeAll { $0 === variant } }
     }
 }

@@ -4,7 +4,7 @@ import MartletTestSupport
 import Testing
 
 /// A blocking WebSocket client.
-private final class WebSocket {
+final class WebSocket {
     let socket: RawSocket
     /// The response to the handshake.
     private(set) var head = ""

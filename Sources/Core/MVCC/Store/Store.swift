@@ -86,6 +86,9 @@ package final class Store: @unchecked Sendable {
     /// Reads below this revision are refused. -1 before the first compaction, as in etcd's HashKV.
     package var compactRevision: Int64 { withState { $0.compact } }
 
+    /// The oldest revision in the tail.
+    package var tailStart: Int64 { withState { $0.tail.first } }
+
     /// True if more bytes wait for the backend than the tail may hold, so that proposals must be refused. Deletions do
     /// not count: their number is limited by the number of keys, and one large deletion would make all other writes
     /// wait for the disk.
@@ -144,6 +147,12 @@ package final class Store: @unchecked Sendable {
             state.index.count(span, at: ReadPoint(state.current), &tally)
             return (tally.keys, tally.rowBytes)
         }
+    }
+
+    /// The size of a key's record at a revision, according to the index; 0 if the key did not exist. For a compacted
+    /// revision, the result is right only while a pin protects it.
+    package func recordBytes(of key: UnsafeRawBufferPointer, at revision: Int64) -> Int {
+        withState { Int($0.index.find(key)?.pointee.live(at: revision)?.recordBytes ?? 0) }
     }
 
     /// Makes a reader for one thread that may wait for the disk. Throws `.system` if the backend cannot have more

@@ -4,15 +4,18 @@ import MartletWire
 extension StoreReader {
     /// Reads the events after revision `after` from the backend, in order, for a watcher that is behind the tail. Stops
     /// after `maxRevisions` revisions or `maxBytes` bytes, but returns at least one revision. Also stops inside a
-    /// revision when it has read more than `maxEvents` of its events: read that revision with `historySlice`.
+    /// revision when it has read more than `maxEvents` of its events or `maxRevisionBytes` of its bytes: read that
+    /// revision with `historySlice`.
     ///
     /// No event is missing up to the returned revision `through`. It can be higher than that of the last event, because
     /// compaction leaves gaps. If it equals the persisted revision, continue in the tail.
     ///
-    /// With `wantPrevious`, each event includes the previous record of its key, unless that was compacted. Throws
+    /// With `wantPrevious`, each event includes the previous record of its key, unless that was compacted. The
+    /// revision in which these records exceed `maxPreviousBytes` is the last one, and lacks the remaining ones. Throws
     /// `.compacted` if `after + 1` is below the compact revision.
     package func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int = .max, wantPrevious: Bool
+        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int = .max, maxRevisionBytes: Int = .max,
+        wantPrevious: Bool, maxPreviousBytes: Int = .max
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         threadOwner.check("a store reader")
         let persisted = store.withState { $0.persisted }
@@ -24,8 +27,12 @@ extension StoreReader {
         let compact = store.withState { $0.compact }
         if after + 1 < compact { throw .compacted(compactRevision: compact) }
 
-        var found = try readHistory(after: after, through: persisted, maxRevisions, maxBytes, maxEvents)
-        if wantPrevious { try addPrevious(&found.events, compact: compact) }
+        var found = try readHistory(
+            after: after, through: persisted, maxRevisions, maxBytes, maxEvents, maxRevisionBytes)
+        if wantPrevious, let last = try addPrevious(&found.events, compact: compact, maxBytes: maxPreviousBytes) {
+            found.events.removeAll { $0.main > last }
+            found.through = last
+        }
         return found
     }
 
@@ -36,11 +43,42 @@ extension StoreReader {
         try disk.begin()
         defer { disk.end() }
         guard main >= store.withState({ $0.compact }) else { return nil }
+        return try readSlice(of: main, from: sub, maxEvents: maxEvents, maxBytes: .max)
+    }
 
+    /// Reads a slice of a revision that a `HistoryPin` protects. Also stops after `maxBytes` bytes.
+    package func historySlice(
+        ofPinned main: Int64, from sub: UInt32, maxEvents: Int, maxBytes: Int
+    ) throws(StoreError) -> EventSlice {
+        threadOwner.check("a store reader")
+        try disk.begin()
+        defer { disk.end() }
+        return try readSlice(of: main, from: sub, maxEvents: maxEvents, maxBytes: maxBytes)
+    }
+
+    /// Reads the record of a key at a revision that a `HistoryPin` protects; nil if the key did not exist.
+    package func record(of key: UnsafeRawBufferPointer, atPinned revision: Int64) throws(StoreError) -> Bytes? {
+        threadOwner.check("a store reader")
+
+        switch store.withState({ findPrevious(key, at: revision, $0) }) {
+        case .none: return nil
+        case .inMemory(let record): return record
+        case .stored(let location):
+            try disk.begin()
+            defer { disk.end() }
+            return Bytes(copying: try stored(location).bytes)
+        }
+    }
+
+    private func readSlice(
+        of main: Int64, from sub: UInt32, maxEvents: Int, maxBytes: Int
+    ) throws(StoreError) -> EventSlice {
         var events: [Event] = []
+        var bytes = 0
         var stored = try disk.seek(Revision(main: main, sub: sub))
         while let record = stored, record.revision.main == main {
-            if events.count == maxEvents { return (events, record.revision.sub) }
+            if events.count == maxEvents || bytes > maxBytes { return (events, record.revision.sub) }
+            bytes += record.bytes.count
             do throws(StoreError) {
                 events.append(try Event(record))
             } catch {
@@ -52,16 +90,19 @@ extension StoreReader {
     }
 
     private func readHistory(
-        after: Int64, through persisted: Int64, _ maxRevisions: Int, _ maxBytes: Int, _ maxEvents: Int
+        after: Int64, through persisted: Int64, _ maxRevisions: Int, _ maxBytes: Int, _ maxEvents: Int,
+        _ maxRevisionBytes: Int
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         var result: [RevisionEvents] = []
         var bytes = 0
+        var revisionBytes = 0
         var stored = try disk.seek(Revision(main: after + 1, sub: 0))
         while let record = stored, record.revision.main <= persisted {
             let beginsRevision = result.last?.main != record.revision.main
             if beginsRevision {
                 let isFull = result.count >= maxRevisions || (bytes >= maxBytes && !result.isEmpty)
                 if isFull { return (result, result[result.count - 1].main) }
+                revisionBytes = 0
             }
 
             let event: Event
@@ -71,12 +112,14 @@ extension StoreReader {
                 throw error.located(store.backend.path)
             }
             bytes += event.footprintBytes
+            revisionBytes += event.footprintBytes
 
             if beginsRevision {
                 result.append(RevisionEvents(main: record.revision.main, events: [event]))
             } else {
                 result[result.count - 1].encoded.append(event)
-                if result[result.count - 1].encoded.count > maxEvents { return (result, record.revision.main) }
+                let isLarge = result[result.count - 1].encoded.count > maxEvents || revisionBytes > maxRevisionBytes
+                if isLarge { return (result, record.revision.main) }
             }
             stored = try disk.next()
         }
@@ -90,7 +133,11 @@ extension StoreReader {
         case stored(Revision)
     }
 
-    private func addPrevious(_ history: inout [RevisionEvents], compact: Int64) throws(StoreError) {
+    /// Adds previous records until they exceed `maxBytes`. Returns the revision in which that has happened, if any.
+    private func addPrevious(
+        _ history: inout [RevisionEvents], compact: Int64, maxBytes: Int
+    ) throws(StoreError) -> Int64? {
+        var bytes = 0
         for outer in history.indices {
             let before = history[outer].main - 1
             if before < compact { continue }
@@ -106,8 +153,12 @@ extension StoreReader {
                     // image was opened.
                     history[outer].encoded[inner].previous = Bytes(copying: try self.stored(revision).bytes)
                 }
+
+                bytes += history[outer].encoded[inner].previous?.count ?? 0
+                if bytes > maxBytes { return history[outer].main }
             }
         }
+        return nil
     }
 
     private func findPrevious(

@@ -18,6 +18,12 @@ package struct RevisionEvents: Sendable, Equatable {
     /// The number of events.
     package var count: Int { encoded.count + deletedCount(before: .max) }
 
+    /// The approximate memory use of the events with the previous records that they carry.
+    package var memoryBytes: Int {
+        let deletedBytes: Int = deletions?.reduce(0) { $0 + $1.footprintBytes } ?? 0
+        return encoded.reduce(deletedBytes) { $0 + $1.footprintBytes }
+    }
+
     /// All events. Use `slice` if there are many, because each call encodes the events of large deletions again.
     package var events: [Event] { deletions == nil ? encoded : slice(from: 0, maxEvents: .max).events }
 

@@ -42,6 +42,8 @@ package final class LocalCall {
     private var isDelivering = false
 
     private var parts = Deque<Part>()
+    /// The first parts of a stream's message. The server's own callers decode such a message only as a whole.
+    private var incomplete: ByteBuffer?
     private var waitingBytes = 0
     private var isFull = false
     /// True if the caller has found no part to take and waits for `responseReady`.
@@ -192,15 +194,22 @@ package final class LocalCall {
         return false
     }
 
-    func append(size: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
-        var bytes = ByteBufferAllocator().buffer(capacity: size)
+    /// Adds a message, or the next part of one.
+    func append(size: Int, isLast: Bool = true, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        var bytes = incomplete.take() ?? ByteBufferAllocator().buffer(capacity: size)
         if size > 0 {
             bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { room in
                 fill(UnsafeMutableRawBufferPointer(rebasing: room[..<size]))
                 return size
             }
         }
-        add(.message(bytes, isLast: true))
+
+        let hasHTTPClient = loop != nil
+        if isLast || hasHTTPClient {
+            add(.message(bytes, isLast: isLast))
+        } else {
+            incomplete = bytes
+        }
     }
 
     func take(_ body: any SlicedBody, length: Int) {

@@ -35,7 +35,7 @@ extension RPCCall {
         prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void, shared: any SharedBytes, _ range: Range<Int>
     ) {
         assert(eventLoop.inEventLoop)
-        guard let server else {
+        guard server != nil else {
             // A `LocalCall` takes whole messages.
             return send(size: prefixSize + range.count) { message in
                 fill(UnsafeMutableRawBufferPointer(rebasing: message[..<prefixSize]))
@@ -44,16 +44,41 @@ extension RPCCall {
             }
         }
 
-        guard isLive, checkSize(prefixSize + range.count) else { return }
-        noteHolding(server)
-        appendToParts(size: prefixSize, messageBytes: prefixSize + range.count, fill)
+        beginMessage(size: prefixSize + range.count, prefixSize: prefixSize, fill)
+        continueMessage(shared, range, isLast: true)
+    }
 
+    /// Begins a message of `size` bytes with the `prefixSize` bytes that `fill` writes. `continueMessage` sends the
+    /// rest, and must follow at once with its first part. No other message may be sent until this one is complete. If
+    /// the call fails before, the client gets the status after an incomplete message.
+    package func beginMessage(size: Int, prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        guard isLive, checkSize(size) else { return }
+        guard let server else {
+            local?.append(size: prefixSize, isLast: false, fill)
+            return
+        }
+
+        noteHolding(server)
+        appendToParts(size: prefixSize, messageBytes: size, fill)
+        server.loop.counters.messagesSent[method.index] += 1
+    }
+
+    /// Sends the bytes of `shared` in `range` as the next part of the message that was begun.
+    package func continueMessage(_ shared: any SharedBytes, _ range: Range<Int>, isLast: Bool) {
+        guard isLive else { return }
+        guard let server else {
+            local?.append(size: range.count, isLast: isLast) {
+                $0.copyMemory(from: UnsafeRawBufferPointer(rebasing: shared.bytes[range]))
+            }
+            return
+        }
+
+        noteHolding(server)
         parts.append(.shared(shared, range))
         partsBytes += range.count
         shared.holderCount += 1
         if shared.holderCount == 1 { server.loop.noteHeld(shared.bytes.count) }
 
-        server.loop.counters.messagesSent[method.index] += 1
         if bufferedBytes >= server.limits.streamHighWaterBytes { isFull = true }
         messageAppended()
     }

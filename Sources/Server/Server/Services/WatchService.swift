@@ -4,15 +4,17 @@ import MartletStateMachine
 import MartletTransport
 import MartletWatch
 import MartletWire
+import NIOCore
 import Synchronization
 
 /// `etcdserverpb.Watch`. Opens the streams; the `WatchHub` of the event loop serves them. Owner: the event loop.
 struct WatchService {
     let watches: LoopWatches
     let authorization: Authorization
+    let pinned: PinnedResponses
 
     func open(_ call: RPCCall) -> any RPCStreamHandler {
-        WatchCall(call: call, watches: watches, authorization: authorization)
+        WatchCall(call: call, watches: watches, authorization: authorization, pinned: pinned)
     }
 }
 
@@ -21,10 +23,12 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
     private let call: RPCCall
     private let watches: LoopWatches
     private let authorization: Authorization
+    private let pinned: PinnedResponses
     private var stream: WatchStream?
 
-    init(call: RPCCall, watches: LoopWatches, authorization: Authorization) {
+    init(call: RPCCall, watches: LoopWatches, authorization: Authorization, pinned: PinnedResponses) {
         self.call = call
+        self.pinned = pinned
         self.authorization = authorization
         self.watches = watches
         stream = watches.open(self) { [unowned self] in self.end($0) }
@@ -45,7 +49,7 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
         }
 
         // A client that does not read its replies may send no further requests.
-        if !isWritable { call.pauseReceiving() }
+        if !stream.isWritable { call.pauseReceiving() }
     }
 
     /// Returns the reason why the call's user may not create the requested watch; nil if the watch is allowed. As in
@@ -102,12 +106,55 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
         prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void, events: EncodedEvents, _ range: Range<Int>
     ) { call.send(prefixSize: prefixSize, fill, shared: events, range) }
 
+    func beginResponse(size: Int, prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        call.beginMessage(size: size, prefixSize: prefixSize, fill)
+    }
+
+    func continueResponse(_ events: EncodedEvents, isLast: Bool) {
+        call.continueMessage(events, 0..<events.count, isLast: isLast)
+    }
+
+    func transferBegan(_ transfer: LargeTransfer) {
+        let response = PinnedTransfer(transfer, connection: call.connection) { [weak self] in
+            self?.end(RPCStatus(.compacted))
+        }
+        pinned.add(response, revision: transfer.main - 1, length: transfer.bytes)
+    }
+
+    func transferEnded(isComplete: Bool) {
+        // The hub is in the middle of a turn, and cannot take requests.
+        call.eventLoop.assumeIsolated().execute { [self] in
+            if isComplete { resumeRequests() } else { end(RPCStatus(.compacted)) }
+        }
+    }
+
     var isWritable: Bool { call.isWritable }
 
     func writable() {
         stream?.becameWritable()
-        if call.isReceivingPaused { call.resumeReceiving() }
+        resumeRequests()
     }
+
+    private func resumeRequests() {
+        if call.isReceivingPaused, stream?.isWritable == true { call.resumeReceiving() }
+    }
+}
+
+/// Gives the client of a large revision the same time as the client of a large range.
+private final class PinnedTransfer: PinnedResponse {
+    private let transfer: LargeTransfer
+    let connection: ConnectionInfo?
+    private let end: () -> Void
+
+    init(_ transfer: LargeTransfer, connection: ConnectionInfo?, end: @escaping () -> Void) {
+        self.transfer = transfer
+        self.connection = connection
+        self.end = end
+    }
+
+    var isLive: Bool { transfer.isLive }
+
+    func endCompacted() { end() }
 }
 
 extension EncodedEvents: SharedBytes {}

@@ -21,6 +21,8 @@ final class SimulatedSink: WatchStreamSink {
     private var bufferedBytes = 0
     private var buffered: [(delivery: WatchDelivery, size: Int)] = []
     private var sent = 0
+    /// The first parts of the response for a large revision.
+    private var incomplete: [UInt8] = []
     /// True after a response that cannot be decoded.
     private(set) var isBroken = false
 
@@ -55,6 +57,20 @@ final class SimulatedSink: WatchStreamSink {
         add(delivery, size)
         if bug == .repeatEvents, actsNow { add(delivery, size) }
     }
+
+    func beginResponse(size: Int, prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        incomplete = [UInt8](repeating: 0, count: prefixSize)
+        incomplete.withUnsafeMutableBytes { fill($0) }
+    }
+
+    func continueResponse(_ events: EncodedEvents, isLast: Bool) {
+        incomplete += events.bytes
+        if isLast { send(size: incomplete.count) { $0.copyBytes(from: incomplete) } }
+    }
+
+    func transferBegan(_ transfer: LargeTransfer) {}
+
+    func transferEnded(isComplete: Bool) { isBroken = isBroken || !isComplete }
 
     /// Adds a progress response that the hub has not sent, for a planted bug.
     func forge(progress revision: Int64) {

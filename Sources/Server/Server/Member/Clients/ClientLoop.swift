@@ -144,7 +144,7 @@ struct LoopServices {
             requests: requests, leader: parts.leader, leaderWaiters: parts.leaderWaiters, headers: headers,
             stateMachine: stateMachine, raft: raft, replica: inboxes.replica, membership: parts.membership,
             addsByTokenOnly: configuration.pki != nil)
-        watch = WatchService(watches: parts.watches, authorization: authorization)
+        watch = WatchService(watches: parts.watches, authorization: authorization, pinned: parts.pinned)
 
         maintenance = MaintenanceService(
             requests: requests, headers: headers, store: stateMachine.store, raft: raft, applied: applied,

@@ -89,7 +89,7 @@ final class GatewayResponse: HTTPResponseProducer {
         }
 
         // The last part of a unary response waits for the call's status. A small response then gets a Content-Length.
-        let sendsNow = isStream ? isLast : !isLast
+        let sendsNow = isStream || !isLast
         if sendsNow { send() }
     }
 
@@ -117,6 +117,8 @@ final class GatewayResponse: HTTPResponseProducer {
             return reply.send(HTTPResponse(status: 200, headers: Self.headers, body: ByteBuffer(bytes: text)))
         }
 
+        // The error gets a line of its own, even after an incomplete message.
+        if isStream, writer != nil { reply.write(ByteBuffer(string: "\n")) }
         if isStream, !status.isOK { text += GatewayError.line(status).utf8 }
         send()
         reply.end()
