@@ -22,6 +22,7 @@ package enum ServerInspector {
         record.tokens = [host.k3s.token, host.k3s.handMadeSecret].compactMap { $0 }.distinct
         record.settings = host.k3s.recordedSettings
         record.elections = host.elections
+        record.leases = host.leaseStorage
 
         var status = stat()
         if let program = host.k3s.program, stat(root + program, &status) == 0 {

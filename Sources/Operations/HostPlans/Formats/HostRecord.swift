@@ -29,6 +29,13 @@ package struct HostRecord: Equatable, Sendable {
     package var invitation = ""
     private var elections: String = ""
     private var role: String = ""
+    private var leaseStorage: String = ""
+
+    /// Nil unless the user has chosen where the Leases are kept.
+    package var leases: LeaseStorage? {
+        get { LeaseStorage(rawValue: leaseStorage) }
+        set { leaseStorage = newValue?.rawValue ?? "" }
+    }
 
     /// Nil unless `--election-timers` was given, or the host has become one of several servers since that flag exists.
     package var electionTimers: Elections.Choice? {
@@ -48,7 +55,7 @@ package struct HostRecord: Equatable, Sendable {
             ("BACKUP_TO", \.backupLocation), ("IDENTITY", \.identityFile), ("NOTIFY", \.notifyURL),
             ("HEARTBEAT", \.heartbeatURL), ("RECOVERY_FILE", \.recoveryFile), ("K3S_TOKEN", \.k3sToken),
             ("INVITATION", \.invitation), ("BACKUP_MOUNT", \.backupMount), ("MEANT_FOR", \.meantLocation),
-            ("ELECTION_TIMERS", \.elections), ("ROLE", \.role),
+            ("ELECTION_TIMERS", \.elections), ("ROLE", \.role), ("LEASES", \.leaseStorage),
         ]
     }
 
@@ -67,7 +74,7 @@ package struct HostRecord: Equatable, Sendable {
     package var text: String {
         // Newer fields are omitted while they are empty, so that the file of an earlier release needs no change.
         let written = Self.fields.filter {
-            !["BACKUP_MOUNT", "MEANT_FOR", "ELECTION_TIMERS", "ROLE"].contains($0.name)
+            !["BACKUP_MOUNT", "MEANT_FOR", "ELECTION_TIMERS", "ROLE", "LEASES"].contains($0.name)
                 || !self[keyPath: $0.value].isEmpty
         }
         return "# Written by martletctl. To change it, run `martletctl setup` with the new values.\n"

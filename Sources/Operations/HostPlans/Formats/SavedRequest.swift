@@ -8,7 +8,7 @@ extension SetupRequest {
     private static var savedFields: [(name: String, value: WritableKeyPath<SetupRequest, String?>)] {
         [
             ("BACKUP_TO", \.backupLocation), ("NOTIFY", \.notifyURL), ("HEARTBEAT", \.heartbeatURL), ("NAME", \.name),
-            ("ADDRESS", \.address), ("ELECTION_TIMERS", \.electionTimers),
+            ("ADDRESS", \.address), ("ELECTION_TIMERS", \.electionTimers), ("LEASES", \.leases),
         ]
     }
 
@@ -56,7 +56,7 @@ extension SetupRequest {
         let options: [(flag: String, value: String?)] = [
             ("--backup-to", backupLocation), ("--notify", shown(notifyURL)), ("--heartbeat", shown(heartbeatURL)),
             ("--name", name), ("--address", address), ("--key", key.map { _ in keyPath ?? "FILE" }),
-            ("--election-timers", electionTimers),
+            ("--election-timers", electionTimers), ("--leases", leases),
         ]
         let words: [String] = options.flatMap { option in option.value.map { [option.flag, $0] } ?? [] }
         return (words + (keepsK3sSettings ? ["--keep-k3s-settings"] : [])).map(Settings.shellWord)

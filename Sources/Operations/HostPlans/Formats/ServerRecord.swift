@@ -62,6 +62,8 @@ package struct ServerRecord: Equatable, Sendable {
     package var passedDirectories: [String] = []
     /// The timers that k3s gets, also those that martletctl has set.
     package var elections: Elections = Elections()
+    /// Nil unless the user has chosen where the Leases are kept.
+    package var leases: LeaseStorage?
     /// The former values of the settings that the data depends on, by their keys in `SharedSettings`. Each stays until
     /// the setting has that value again, or the user accepts the change.
     package var oldValues: [String: String] = [:]
@@ -86,6 +88,7 @@ package struct ServerRecord: Equatable, Sendable {
             case "program": programStamp = first
             case "token": tokens.append(first)
             case "elections": recorded = Elections(text: first)
+            case "leases": leases = LeaseStorage(rawValue: first)
             case "left-out": leftOut.append(first)
             case "directory" where Self.isPlain(first, .policy): passedDirectories.append(first)
             case "setting": settings[first] = Array(texts.dropFirst())
@@ -113,7 +116,7 @@ package struct ServerRecord: Equatable, Sendable {
 
         let head = [
             ("name", name), ("node", nodeName), ("release", release), ("program", programStamp),
-            ("elections", elections.text),
+            ("elections", elections.text), ("leases", leases?.rawValue ?? ""),
         ]
         var lines: [String] = head.filter { !$0.1.isEmpty }.map { line($0.0, [$0.1]) }
         lines += tokens.map { line("token", [$0]) } + leftOut.map { line("left-out", [$0]) }

@@ -116,6 +116,14 @@ struct SetupCommand: AsyncParsableCommand {
             """)
     var afresh: Bool?
 
+    @Option(
+        help: ArgumentHelp(
+            """
+            Where a single server keeps Kubernetes' Leases. In memory, the default, they cause no disk wear, but a \
+            reboot drops them. The choice is remembered.
+            """, valueName: "disk|memory"), completion: .list(LeaseStorage.allCases.map(\.rawValue)))
+    var leases: String?
+
     @OptionGroup var elections: ElectionOption
     @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var consent: ConsentOptions
@@ -132,6 +140,7 @@ struct SetupCommand: AsyncParsableCommand {
             request.keyPath = key
             request.movedMembers = moved?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed) ?? []
             request.startsAfresh = afresh
+            request.leases = leases
             request.electionTimers = elections.electionTimers
             request.keepsK3sSettings = k3s.keeps
             try await command.setup(request)

@@ -23,6 +23,7 @@ struct HostGoal {
     let service: Service
     let transfer: ServerTransfer?
     let elections: ElectionPlan
+    private let leases: LeaseStorage?
     /// The shared settings that k3s gets from martletctl's file.
     private let k3sSettings: SharedSettings
     /// The files of the inherited settings that this host lacks.
@@ -54,12 +55,14 @@ struct HostGoal {
         if !situation.isInherited, !request.keepsK3sSettings { try transfer?.check() }
         let k3sSettings = Self.sharedSettings(request, inherited, transfer, situation, on: host)
         elections = try Self.elections(request, inherited, situation, isShared: member.address != nil, on: host)
-        service = Self.service(of: member, situation, on: host)
+        let leases = try LeaseStorage.choice(request, restored: transfer?.record, on: host)
+        service = Self.service(of: member, situation, leases: leases, on: host)
 
         let recovery = Self.recoveryFile(secrets, member, k3sSettings, inherited: inherited, on: host)
         newAttachments = recovery.namedAttachments.filter { host.attachments[$0.key] != $0.value }
 
         self.transfer = transfer
+        self.leases = leases
         self.k3sSettings = k3sSettings
         self.request = request
         self.given = given
@@ -91,10 +94,12 @@ struct HostGoal {
         return request.isGrowing || hasOthers || awaitsOthers
     }
 
-    private static func service(of member: MemberSettings, _ situation: HostSituation, on host: HostFacts) -> Service {
+    private static func service(
+        of member: MemberSettings, _ situation: HostSituation, leases: LeaseStorage?, on host: HostFacts
+    ) -> Service {
         if hasOtherAPIServer(situation, on: host) { return .nothing }
         if member.address != nil { return .shared }
-        return .single(keepsLeasesInMemory: host.k3s.canKeepLeasesInMemory)
+        return .single(keepsLeasesInMemory: leases != .disk && host.k3s.canKeepLeasesInMemory)
     }
 
     /// Combines the secrets with the settings and files that a new machine needs to use the backups.
@@ -154,6 +159,7 @@ struct HostGoal {
     private func check() throws(PlanRefusal) {
         if isNewLocation { try host.checkLocation(location) }
         try host.checkPorts()
+        try checkLeases()
 
         if situation == .onSQLite { try host.checkSQLiteLibrary() }
         if situation == .onEtcd {
@@ -199,6 +205,7 @@ struct HostGoal {
         record.recoveryFile = HostFile.recovery.rawValue
         record.k3sToken = recovery.k3sToken
         record.electionTimers = elections.choice
+        record.leases = leases
         record.invitation = situation == .restored ? "" : host.record?.invitation ?? ""
         if case .joined(let invitation) = state.progress { record.invitation = invitation }
         return host.writing(.record, record.text)

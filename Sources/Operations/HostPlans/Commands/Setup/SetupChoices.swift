@@ -8,6 +8,8 @@ package struct SetupRequest: Equatable, Sendable {
     package var address: String?
     /// The name of an `Elections.Choice`.
     package var electionTimers: String?
+    /// The name of a `LeaseStorage`.
+    package var leases: String?
     /// The new addresses of other members, each as NAME=ADDRESS.
     package var movedMembers: [String] = []
     /// The recovery file that `--key` names.

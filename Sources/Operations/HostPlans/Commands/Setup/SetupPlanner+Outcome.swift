@@ -116,14 +116,25 @@ extension SetupPlanner {
         goal.transfer?.describe(in: &plan)
         if goal.isOneOfSeveral { plan.summary += goal.elections.summary }
         if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
-        if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
-        if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, cluster?.uid != nil {
-            plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners create them again")
-        }
+        describeLeases()
 
         let replacesStore = !goal.situation.keepsStore && host.store != nil
         let replacesData = k3sDirectory == .moveAside || replacesStore
         let closesPorts = host.record == nil && host.running.contains(.martlet)
         if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and continue?" : "Continue?" }
+    }
+
+    private mutating func describeLeases() {
+        if goal.leasesLeaveMemory {
+            plan.tell("Leases", "those in memory are dropped. If only a chart creates one, apply that chart again")
+            plan.tell("", Self.leaseAdvice)
+        }
+        guard goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil else { return }
+
+        let occasions = if cluster?.uid == nil { "at each reboot" } else { "now and at each reboot" }
+        plan.tell(
+            "Leases",
+            "are kept in memory, and dropped \(occasions). Their owners create them again, but one that only a chart "
+                + "creates stays missing. To keep such a Lease, use `setup --leases disk`")
     }
 }
