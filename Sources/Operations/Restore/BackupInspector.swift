@@ -231,6 +231,7 @@ package struct BackupInspector {
         let target = try Self.target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
 
         var doubts: [RestoreWarning] = []
+        var ageWarnings: [String] = []
         try archive.withState(at: target, doubt: { doubts.append($0) }) { saved, moment, title in
             backup.moment = moment.description
             let chain = archive.chains.first { $0.title == title }
@@ -239,16 +240,23 @@ package struct BackupInspector {
 
             try saved.withStore(in: Self.scratchParent) { store in
                 server = try read(store, into: &backup)
-                // Version 0.7.0 names the snapshot of a stopped member after the time at which it was saved.
+                // The snapshot of a stopped member may be named after the time at which it was saved.
                 let isOfStoppedMember = saved.image.memberID == .none
-                if isOfStoppedMember { backup.moment = try Self.moment(of: store).description }
+                guard isOfStoppedMember else { return }
+
+                let dated = try Self.moment(of: store)
+                backup.moment = dated.description
+                guard !dated.hasTime, moment.hasTime else { return }
+                ageWarnings.append(
+                    "this snapshot was saved from a stopped member at \(UTCTime.text(moment.seconds)). Its data may be "
+                        + "older")
             }
         }
 
         let end = archive.histories.first { $0.id?.hex(width: 16) == backup.history }?.end
         backup.newestRevision = end?.revision ?? backup.revision
         backup.newestSeconds = Int64(end?.seconds ?? 0)
-        backup.warnings = doubts.map(\.text)
+        backup.warnings = doubts.map(\.text) + ageWarnings
         let isForked = doubts.contains { $0.kind == .forked }
         backup.hasSeveralHistories = isForked || (archive.histories.count > 1 && !doubts.isEmpty)
 

@@ -6,29 +6,36 @@ import Testing
 extension ServerTests {
     /// The data of a stopped member has no time if it contains no Kubernetes Lease.
     @Suite("snapshots without a time") struct UndatedSnapshots {
-        @Test("they do not expire by days, and are not restored by time")
+        @Test("they get the time of saving and expire, but those that version 0.8.0 has named 1970 stay")
         func retentionAndRestore() async throws {
             try await withServer(.martlet) { server in
-                let tool = try Binaries.martlet() + "ctl"
                 let saved = server.folder.path("saved")
-                let save = [tool, "backup", "save", saved, "--data-dir", server.folder.path("data"), "--keep=1"]
-                func snapshotCount() throws -> Int {
-                    try FileManager.default.contentsOfDirectory(atPath: saved).count { $0.contains("1970") }
-                }
-
-                for value in ["old", "new"] {
-                    let put = try await Shell.run([tool, "--endpoints", server.endpoint, "put", "key", value])
-                    #expect(put.exitStatus == 0)
-                    _ = await server.terminate()
-                    #expect(try await Shell.run(save + ["--keep-daily=7"]).exitStatus == 0)
+                let data = server.folder.path("data")
+                func save() async throws -> String {
+                    try await Tool.succeed(["--endpoints", server.endpoint, "put", "key", "value"])
+                    await server.terminate()
+                    try await Tool.succeed(["backup", "save", saved, "--data-dir", data, "--keep=1", "--keep-daily=1"])
                     try await server.start()
+                    return try #require(fileNames(in: saved).last)
                 }
-                #expect(try snapshotCount() == 2)
 
-                let restore = [tool, "snapshot", "restore", saved, "--data-dir", server.folder.path("restored")]
-                let byTime = try await Shell.run(restore + ["--to-time", "48h ago"])
-                #expect(byTime.exitStatus != 0 && byTime.errors.contains("use --to-revision"))
-                #expect(try await Shell.run(restore).exitStatus == 0)
+                let first = try await save()
+                let undated = "19700101T000000" + first.drop { $0 != "." }
+                try FileManager.default.moveItem(atPath: "\(saved)/\(first)", toPath: "\(saved)/\(undated)")
+
+                let restore = ["snapshot", "restore", saved, "--data-dir", server.folder.path("restored")]
+                let byTime = try await Tool.run(restore + ["--to-time", "48h ago"])
+                #expect(byTime.exitStatus != 0)
+                #expect(byTime.errors.contains("use --to-revision"))
+                #expect(try await Tool.run(restore).exitStatus == 0)
+
+                for revision in 3...5 { #expect(try await save().hasSuffix("-r\(revision).snapshot")) }
+                #expect(fileNames(in: saved).first == undated)
+                #expect(fileNames(in: saved).count <= 3)
+
+                let plan = try await Tool.run(["restore", saved, "--rehearse"])
+                let words = plan.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+                #expect(words.contains("Its data may be older"), "\(plan.output)\(plan.errors)")
             }
         }
     }

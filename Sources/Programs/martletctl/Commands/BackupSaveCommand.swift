@@ -125,16 +125,18 @@ struct BackupSaveCommand: AsyncParsableCommand {
         let identity = try checked(SnapshotIdentity(of: TimerSnapshot.uncheckedName, at: location))
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
-        let seconds = dataDir == nil ? now.tv_sec : secondsOfStoppedData()
-        let name = BackupName(
-            history: identity.history, end: identity.header.moment(at: seconds),
-            milliseconds: now.tv_nsec / 1_000_000)
+        let dataEnd = identity.header.moment(at: dataDir == nil ? now.tv_sec : secondsOfStoppedData())
+
+        // The retention by days, and scripts that sort the names, need a time even if the data tells none.
+        var end = dataEnd
+        if !end.hasTime { end.seconds = now.tv_sec }
+        let name = BackupName(history: identity.history, end: end, milliseconds: now.tv_nsec / 1_000_000)
 
         let files = SystemFileSystem()
         try files.rename("\(directory)/\(TimerSnapshot.uncheckedName)", to: "\(directory)/\(name.text)")
         try? files.syncDirectory(directory)
         Output.write(text: "Snapshot saved at \(directory)/\(name.text)\n")
-        if dataDir != nil { Output.error("The member's data ends at \(name.end)") }
+        if dataDir != nil { Output.error("The member's data ends at \(dataEnd)") }
 
         try prune(location, newest: name, identity)
     }
@@ -170,7 +172,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
         var expired = survey.expired(by: rule, newest: newest)
 
-        // A snapshot without a time may be the only one of its day or week.
+        // Version 0.8.0 has saved snapshots without a time. Each may be the only one of its day or week.
         let keepsPeriods = keepDaily > 0 || keepWeekly > 0
         if keepsPeriods, expired.contains(where: { !$0.end.hasTime }) {
             expired.removeAll { !$0.end.hasTime }
