@@ -15,6 +15,13 @@ final class Rig {
     var responses: [PeerAnnouncement] = []
     var isDown = false
     var isFull = false
+    /// The directory's disk as it is without any backup; nil for a location that does not tell its free space.
+    var disk: LocationRoom?
+    /// The size of each write, which its incremental file has in addition to 600 bytes.
+    var payloadBytes = 0
+    var refusesRemovals = false
+    var refusesReadingSnapshots = false
+    private(set) var lowestFreeBytes = Int.max
     /// True if the location takes the bytes of a snapshot, and then drops them with an error.
     var dropsSnapshots = false
     /// Runs after each removal, before the turn hears of it.
@@ -41,12 +48,19 @@ final class Rig {
             isEncrypted: isEncrypted, isBucket: isBucket)
         let lineage = BackupLineage(history: 7, branch: Branch(entry: last))
         member = BackupMember(id: MemberID(1), lineage: lineage, milliseconds: 0, seconds: Self.monday)
+        member.storeBytes = 50_000
         member.leader = member.id
         member.leadingTerm = last.term
     }
 
     var lagSeconds: Int { status.lagSeconds(backlog, at: member.milliseconds) }
     var snapshotCount: Int { files.count { $0.name.kind == .snapshot } }
+
+    var room: LocationRoom? {
+        guard var room = disk else { return nil }
+        room.freeBytes -= files.reduce(0) { $0 + ($1.sizeBytes ?? 0) }
+        return room
+    }
 
     /// Begins a process, with the side files of the one before.
     func start() {
@@ -72,8 +86,10 @@ final class Rig {
         last = EntryID(term: last.term, index: last.index.advanced(by: 1))
         member.revision += 1
         member.lineage.branch = Branch(entry: last)
+        let payload = Bytes([UInt8](repeating: 0, count: payloadBytes))
         let batch = ChangeBatch(
-            entries: [Entry(term: last.term, index: last.index)], seconds: member.seconds, revision: member.revision,
+            entries: [Entry(term: last.term, index: last.index, payload: payload)], seconds: member.seconds,
+            revision: member.revision,
             stateHash: 0)
         _ = backlog.record(batch, at: member.milliseconds)
     }
@@ -107,8 +123,13 @@ final class Rig {
             for _ in 0..<listed.count / 1000 { charge() }
             downloadedBytes += Self.headerBytes + Self.listedBytes * listed.count
             return .listed(listed)
-        case .send(_, let name): return put(name, bytes: 600)
-        case .writeImage(let name): return put(name, bytes: 50_000)
+        case .measure: return .measured(room)
+        case .send(let batches, let name):
+            return put(name, bytes: batches.flatMap(\.entries).reduce(600) { $0 + $1.payload.count })
+        case .writeImage(let name): return put(name, bytes: member.storeBytes)
+        case .verify(let receipt) where refusesReadingSnapshots && receipt.name.kind == .snapshot:
+            return .failed(BackupFailure(.other, "denied"))
+        case .remove where refusesRemovals: return .failed(BackupFailure(.other, "denied"))
         case .verify(let receipt): downloadedBytes += receipt.sizeBytes
         case .remove(let text):
             if let position = files.firstIndex(where: { $0.text == text }) { files.remove(at: position) }
@@ -136,6 +157,10 @@ final class Rig {
 
     private func put(_ name: BackupName, bytes: Int) -> BackupEvent {
         if isFull { return .failed(BackupFailure(.full, "no room")) }
+        if let room {
+            guard room.freeBytes - bytes >= room.reserveBytes else { return .failed(BackupFailure(.full, "no room")) }
+            lowestFreeBytes = min(lowestFreeBytes, room.freeBytes - bytes)
+        }
         uploadedBytes += bytes
         let receipt = BackupReceipt(name: name, sizeBytes: bytes, sha256: [])
         if dropsSnapshots, name.kind == .snapshot { return .failed(BackupFailure(.other, "reset", receipt: receipt)) }

@@ -82,6 +82,29 @@ struct ExaminationTests {
         #expect(isOverdue(after: 300))
     }
 
+    @Test(arguments: [30.0, 300]) func onlyTimeAwakeMakesABackupOverdue(awakeSeconds: Double) {
+        let found = rules {
+            $0.report?.time = 50_000
+            $0.report?.uptimeSeconds = 1000
+            $0.report?.backupTime = 100
+            $0.report?.backupIntervalSeconds = 60
+            $0.report?.backups.awakeSeconds = awakeSeconds
+        }
+
+        #expect(found.contains("backup-overdue") == (awakeSeconds > 120))
+    }
+
+    @Test(arguments: [[], ["ab"]]) func otherHistorySaysWhatItsRemovalLoses(predecessors: [String]) throws {
+        let found = findings {
+            $0.report?.backups.otherHistories = "one"
+            $0.report?.backups.predecessorIDs = predecessors
+        }
+
+        let text = try #require(found.first).consequence
+        #expect(text.contains("can never be restored") == predecessors.isEmpty)
+        #expect(text.contains("before its restore are in history ab") != predecessors.isEmpty)
+    }
+
     @Test func fullLocationNamesOtherHistoriesAndNoLossWhileChangesArrive() {
         func found(_ rule: String, _ change: (inout MemberReport) -> Void) -> Finding? {
             findings {

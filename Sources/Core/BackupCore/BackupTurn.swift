@@ -2,10 +2,12 @@
 //
 // - `Files`: what the name of a file says, and how files form chains and histories.
 // - `Retention`: which files expire, and which histories the operator has ended.
+// - `Room`: what gives way when a directory is short of space.
 // - `BackupTurn` and `Turn`: when a member takes a chain over, sends, audits, saves a snapshot and prunes.
 //
 // Owner: a `BackupTurn` is used by one thread at a time. Only `ChangeBacklog` is shared with the apply thread.
-// Invariants: a lane has at most one action under way, and a backup expires only if `BackupSurvey` says so.
+// Invariants: a lane has at most one action under way, and a backup is removed only if `BackupSurvey` or `Thinning`
+// says so.
 
 import MartletPrimitives
 
@@ -25,6 +27,7 @@ package struct BackupTurn: Sendable {
     var ledger = FileLedger()
     var changes = ChangeLane()
     var snapshots = SnapshotLane()
+    var room = RoomState()
     var lag: LagMonitor
     var facts = LocationFacts()
     /// The effects that the current step has collected so far.
@@ -57,7 +60,9 @@ package struct BackupTurn: Sendable {
             let rules = peers.knownRules(member)
             peers.note(responses, member)
             // The files that are left to remove were chosen by the old settings.
-            if peers.knownRules(member) != rules { snapshots.round.pruning?.queue = nil }
+            if peers.knownRules(member) != rules, snapshots.round.pruning?.isThinning == false {
+                snapshots.round.pruning?.queue = nil
+            }
         }
 
         let action: BackupAction
@@ -68,8 +73,11 @@ package struct BackupTurn: Sendable {
         case .snapshots:
             action = runSnapshots(after: event)
             snapshots.action = action
+            // A round that is repeated at once continues the relief.
+            if case .wait(let milliseconds) = action, milliseconds > 0 { endRelief() }
         }
 
+        if let thinned = facts.thinned, member.milliseconds > thinned.expiryMilliseconds { facts.thinned = nil }
         effects.peersNote = peers.takeChangedNote()
         if leadingTerm != nil || lag.abandonedSince != nil { lag.note(since: status.lagStart(backlog), member) }
         effects.lagNote = lag.takeChangedNote(member)
@@ -86,6 +94,7 @@ package struct BackupTurn: Sendable {
         status.intervalSeconds = isLeading || !schedule.isContinuous ? schedule.rule.intervalSeconds : 0
         status.changesMilliseconds = isLeading ? schedule.changesMilliseconds : 0
         status.lastSuccessSeconds = snapshots.lastSuccessSeconds
+        status.lastSuccessMilliseconds = snapshots.lastSuccessMilliseconds
 
         let link = activeLink
         let times = isLeading ? [lag.lossSince, link?.unreadSince, link?.unseenSince] : [lag.abandonedSince]

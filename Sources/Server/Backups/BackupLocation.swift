@@ -32,6 +32,8 @@ package protocol BackupLocation {
     func readStarts(of names: [String], bytes count: Int) -> [String: Bytes]
     /// Removes a file. Succeeds even if the file does not exist.
     func remove(_ name: String) throws
+    /// The free space; nil if the location does not tell it.
+    func room() throws -> LocationRoom?
 }
 
 /// A file of any kind at a backup location.
@@ -59,6 +61,8 @@ extension BackupLocation {
     }
 
     package func readStarts(of names: [String], bytes count: Int) -> [String: Bytes] { [:] }
+
+    package func room() throws -> LocationRoom? { nil }
 
     /// Returns a function that reads the next chunk of a file, and nil at its end.
     func chunks(of name: String, from start: Int = 0, bytes count: Int = 4 << 20) -> () throws -> Bytes? {
@@ -91,6 +95,8 @@ package struct LocationSettings: Sendable {
     package var s3UsesVirtualHost = false
     /// The directories of the store and of its log. Backups on the same disk leave room for them.
     package var sparedDirectories: [String] = []
+    /// The kubelet evicts its pods when less than this percentage of its disk is free. The default is that of k3s.
+    package var freePercent = 5
 
     package init() {}
 
@@ -122,7 +128,8 @@ package struct LocationSettings: Sendable {
     package func open(createsDirectory: Bool, pause: @escaping BackupPause) throws -> any BackupLocation {
         if isBucket { return try S3Bucket(self, pause: pause) }
         guard !isURL else { throw TransferError("the backup location must be a directory or s3://BUCKET/PREFIX") }
-        return BackupDirectory(path: address, isCreated: createsDirectory, sparedDirectories: sparedDirectories)
+        return BackupDirectory(
+            path: address, isCreated: createsDirectory, sparedDirectories: sparedDirectories, freePercent: freePercent)
     }
 
     /// The address of a service of Amazon in the region.
@@ -137,10 +144,15 @@ struct BackupDirectory: BackupLocation {
     private static let reserveBytesMax = 512 << 20
     /// With less free space than this, a directory counts as full, whatever the error says.
     private static let roomBytesMin = 64 << 10
+    /// The kubelet watches the disks of its own directory and of the images. The store may be on another one.
+    private static let kubeletDirectories = ["/var/lib/kubelet", "/var/lib/rancher/k3s"]
+    /// A network share reports the size of its transfers as its block size.
+    private static let blockBytesMax = 4096
 
     let path: String
     let isCreated: Bool
     let sparedDirectories: [String]
+    var freePercent = 0
     private let files = SystemFileSystem()
 
     func names() throws -> [String] {
@@ -182,24 +194,40 @@ struct BackupDirectory: BackupLocation {
 
     /// Throws if writing that many bytes would use the space that is reserved for the store.
     func checkRoom(for count: Int) throws {
-        let reserveBytes = reserveBytes
-        guard reserveBytes > 0, try files.freeBytes(path) < reserveBytes + count else { return }
+        guard let room = try room(), room.reserveBytes > 0, room.freeBytes < room.reserveBytes + count else { return }
         throw LocationFull(
-            description: "\(path) is on the store's disk, whose last \(reserveBytes >> 20) MiB stay free")
+            description: "\(path) is on the store's disk, whose last \(room.reserveBytes >> 20) MiB stay free")
     }
 
-    /// The space that backups must leave free; 0 if they are not on the store's disk.
-    private var reserveBytes: Int {
+    func room() throws -> LocationRoom? {
+        // Some FUSE file systems report no size, or an endless one.
+        var disk = statvfs()
+        guard statvfs(path, &disk) == 0 else { return nil }
+        let unitBytes = Int(clamping: disk.f_frsize)
+        let unitCount = Int(clamping: disk.f_blocks)
+        guard unitBytes > 0, unitCount > 0, unitCount < Int.max / 4 / unitBytes else { return nil }
+
+        let diskBytes = unitCount * unitBytes
+        var room = LocationRoom(freeBytes: min(unitCount, Int(clamping: disk.f_bavail)) * unitBytes)
+        room.blockBytes = min(unitBytes, Self.blockBytesMax)
+
+        let isOnStoreDisk = sharesDisk(withAnyOf: sparedDirectories)
+        if isOnStoreDisk { room.reserveBytes = min(Self.reserveBytesMax, diskBytes / 4) }
+        if isOnStoreDisk || sharesDisk(withAnyOf: Self.kubeletDirectories) {
+            room.sparePods(percent: freePercent, ofDiskBytes: diskBytes)
+        }
+        return room
+    }
+
+    private func sharesDisk(withAnyOf directories: [String]) -> Bool {
         func device(_ path: String) -> dev_t? {
             var status = stat()
-            return stat(path, &status) == 0 ? status.st_dev : nil
+            guard stat(path, &status) == 0 else { return nil }
+            return status.st_dev
         }
 
-        var disk = statvfs()
-        guard let own = device(path), sparedDirectories.contains(where: { device($0) == own }),
-            statvfs(path, &disk) == 0
-        else { return 0 }
-        return min(Self.reserveBytesMax, Int(clamping: disk.f_blocks) * Int(disk.f_frsize) / 4)
+        guard let own = device(path) else { return false }
+        return directories.contains { device($0) == own }
     }
 
     /// Tells a full disk from other errors, and adds the remedy for a directory that may not be written.

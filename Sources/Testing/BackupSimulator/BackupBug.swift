@@ -6,6 +6,7 @@ package enum BackupBug: String, CaseIterable, Sendable {
     case endAncestors = "backup-end-ancestors"
     case ignoreSettings = "backup-ignore-settings"
     case keepEnded = "backup-keep-ended"
+    case ignoreRoom = "backup-ignore-room"
 
     /// The tests require that one of the seeds from 1 to this number finds each bug.
     package static let seedsMax: UInt64 = 150
@@ -18,6 +19,7 @@ package enum BackupBug: String, CaseIterable, Sendable {
         case .endAncestors: "treats every restore as the end of a history, even a rehearsal"
         case .ignoreSettings: "removes backups that another member's settings keep"
         case .keepEnded: "keeps all backups of an ended history, until the location is full"
+        case .ignoreRoom: "lets the backups of a looping writer fill the disk"
         }
     }
 
@@ -27,6 +29,7 @@ package enum BackupBug: String, CaseIterable, Sendable {
         case .trustSizes, .forgetLag: "lag"
         case .endAncestors, .ignoreSettings: "removal"
         case .keepEnded: "room"
+        case .ignoreRoom: "loop"
         }
     }
 }

@@ -62,6 +62,12 @@ extension BackupChecker {
             }
         }
 
+        // When room is short, a later snapshot replaces incremental files, and the snapshots of the same process.
+        let mayGiveWay = name.kind == .changes || process.written.contains(name.text)
+        if process.isShortOfRoom, name.history == cluster.history, name.chain != nil, mayGiveWay, !later.isEmpty {
+            return
+        }
+
         let isOwn = name.history == cluster.history && name.member == member.id
         let otherRules = isOwn ? [] : cluster.members.compactMap { told[$0.id] }
         for rule in [process.schedule.rule] + otherRules {
@@ -78,6 +84,15 @@ extension BackupChecker {
             let days = Set(later.map { day(of: $0.name) }).subtracting([day(of: name)])
             guard days.count >= rule.counts.daily else { throw violation("which a member's --backup-keep-daily keeps") }
         }
+    }
+
+    /// Checks that a write in the phase of the looping writer fits, and leaves the kubelet's limit free.
+    func checkLoop(writing bytes: Int, by member: SimulatedMember) throws(BackupViolation) {
+        let leftBytes = location.room.freeBytes - bytes
+        guard world.isInLoopPhase, leftBytes < location.evictionBytes else { return }
+        throw BackupViolation(
+            checker: "loop",
+            message: "\(member.title) leaves \(leftBytes) bytes free, and \(location.evictionBytes) are needed")
     }
 
     /// Checks that a member whose writes fail for lack of space does not keep needless files for too long.

@@ -6,6 +6,7 @@ import MartletPrimitives
 /// 1. `lag`: the location restores every write that is older than the reported lag.
 /// 2. `removal`: nothing is removed that the remover could not prove superseded.
 /// 3. `room`: a location does not stay full if it has room for what must be kept, and for one snapshot more.
+/// 4. `loop`: the backups of a looping writer neither fill a directory, nor reach the kubelet's limit.
 struct BackupChecker {
     /// The newest state that the location restores.
     struct Restorable {

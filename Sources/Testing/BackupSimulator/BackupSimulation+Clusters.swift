@@ -138,8 +138,10 @@ extension BackupSimulation {
             if log[index].term != log[member.applied].term { process.terms.append(log.entry(at: index)) }
             member.applied = index
             guard process.schedule.isContinuous else { continue }
+            let payload = Bytes([UInt8](repeating: 0, count: log[index].payloadBytes))
             let batch = ChangeBatch(
-                entries: [Entry(term: log[index].term, index: index)], seconds: process.seconds(at: now),
+                entries: [Entry(term: log[index].term, index: index, payload: payload)],
+                seconds: process.seconds(at: now),
                 revision: log[index].revision, stateHash: 0)
             if process.backlog.record(batch, at: process.milliseconds(at: now)) { isUrgent = true }
         }
@@ -151,11 +153,14 @@ extension BackupSimulation {
 
     /// Writes to the cluster at random intervals for as long as it runs.
     private func write(to cluster: SimulatedCluster) {
-        after(random.next(in: 500..<6000)) { [self] in
+        let pauseMax = if cluster.isLooping { 1500 } else { 6000 }
+        after(random.next(in: 500..<pauseMax)) { [self] in
             guard cluster.isRunning else { return }
             if cluster.leader != nil, !cluster.isIdle {
                 let last = cluster.log[cluster.log.lastIndex]
-                cluster.log.records.append(SimulatedLog.Record(term: last.term, revision: last.revision + 1, time: now))
+                var record = SimulatedLog.Record(term: last.term, revision: last.revision + 1, time: now)
+                if cluster.isLooping { record.payloadBytes = SimulatedLocation.snapshotBytes / 10 }
+                cluster.log.records.append(record)
                 settle(cluster)
                 check { () throws(BackupViolation) in try BackupChecker(self).checkLag(of: cluster) }
             }

@@ -4,7 +4,7 @@ import MartletPrimitives
 /// The mishaps of a run: failures of members, faults of the backup location, and actions of the operator.
 extension BackupSimulation {
     private enum Mishap: CaseIterable {
-        case crash, restart, newSettings, isolation, election, dayOff, idleness, unreadableNotes
+        case crash, restart, newSettings, isolation, election, dayOff, idleness, loop, unreadableNotes
         case fault, restartInOutage, lostFile, cutFile, emptiedLocation, swappedLocation, tightLocation, roomyLocation
         case restore, restoreWithoutStore, rehearsal, rehearsalOnCopy, clone, oldImage, stranger, switchOff
     }
@@ -21,7 +21,7 @@ extension BackupSimulation {
         disturbedAt = max(disturbedAt, now)
 
         switch mishap {
-        case .crash, .restart, .newSettings, .isolation, .election, .dayOff, .idleness, .unreadableNotes:
+        case .crash, .restart, .newSettings, .isolation, .election, .dayOff, .idleness, .loop, .unreadableNotes:
             cause(mishap, to: member)
         case .fault, .restartInOutage, .lostFile, .cutFile, .emptiedLocation, .swappedLocation, .tightLocation,
             .roomyLocation:
@@ -70,6 +70,9 @@ extension BackupSimulation {
             cluster.leader = nil
             settle(cluster)
         case .idleness: cluster.isIdle.toggle()
+        case .loop:
+            cluster.isLooping = true
+            later { cluster.isLooping = false }
         case .dayOff:
             let members = running.flatMap(\.members)
             for member in members { crash(member) }

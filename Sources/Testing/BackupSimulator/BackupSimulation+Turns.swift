@@ -34,6 +34,7 @@ extension BackupSimulation {
             id: member.id, lineage: lineage, milliseconds: process.milliseconds(at: now),
             seconds: process.seconds(at: now))
         view.revision = cluster.log[member.applied].revision
+        view.storeBytes = SimulatedLocation.snapshotBytes
         view.leader = process.leader
         view.leadingTerm = process.leader == member.id ? process.term : nil
         view.others = cluster.members.filter { $0 !== member }.map { BackupMember.Other(id: $0.id, name: "m") }
@@ -90,6 +91,7 @@ extension BackupSimulation {
         case .saved: count("snapshots saved")
         case .endedHistoryLivesOn: count("ended histories that live on")
         case .awaitsSettings: count("waits for a member's settings")
+        case .thinned: count("thinnings")
         case .forked: count("forks noticed")
         default: break
         }
@@ -121,10 +123,12 @@ extension BackupSimulation {
                         seconds: process.seconds(at: now)))
             }
         case .list(let scope): access(lane, member) { [self] in list(scope, lane, process) }
+        case .measure: access(lane, member, millisecondsMax: 5) { [self] in measure(lane, process) }
         case .send(let batches, let name):
             check { () throws(BackupViolation) in try BackupChecker(self).checkContents(batches, name, of: member) }
             process.lanes[lane]?.writing = name
-            access(lane, member) { [self] in write(name, bytes: 100 + 20 * batches.count, lane, member, process) }
+            let bytes = batches.flatMap(\.entries).reduce(100) { $0 + 20 + $1.payload.count }
+            access(lane, member) { [self] in write(name, bytes: bytes, lane, member, process) }
         case .writeImage(let name):
             process.lanes[lane]?.writing = name
             access(lane, member, millisecondsMax: 6000) { [self] in
@@ -185,9 +189,21 @@ extension BackupSimulation {
         return .listed(files.map { BackupFile($0.name, sizeBytes: nil, isPart: $0.isPart) })
     }
 
+    private func measure(_ lane: BackupLane, _ process: SimulatedProcess) -> BackupEvent {
+        if bug == .ignoreRoom { return .measured(nil) }
+
+        // A snapshot and a whole backlog together are smaller than three snapshots.
+        let room = location.room
+        let ampleBytes = room.evictionBytes + room.marginBytes + 3 * SimulatedLocation.snapshotBytes
+        if lane == .snapshots { process.isShortOfRoom = room.freeBytes < ampleBytes }
+        return .measured(room)
+    }
+
     private func write(
         _ name: BackupName, bytes: Int, _ lane: BackupLane, _ member: SimulatedMember, _ process: SimulatedProcess
     ) -> BackupEvent {
+        check { () throws(BackupViolation) in try BackupChecker(self).checkLoop(writing: bytes, by: member) }
+
         let receipt = BackupReceipt(name: name, sizeBytes: bytes, sha256: [])
         guard location.usedBytes + bytes <= location.capacityBytes else {
             count("writes without room")
@@ -210,6 +226,7 @@ extension BackupSimulation {
         if name.kind == .snapshot {
             process.seen = process.seen.filter { $0 != name } + [name]
             process.unverified.insert(name.text)
+            process.written.insert(name.text)
         }
 
         guard location.faults.contains(.losesResponses) else { return .written(receipt) }

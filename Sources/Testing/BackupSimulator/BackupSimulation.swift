@@ -6,7 +6,8 @@
 // ends, so other members act in between. `BackupChecker` judges after every step.
 //
 // Phases: first the mishaps happen (`BackupSimulation+Mishaps.swift`). A time without faults follows, in which the
-// location may be nearly full. Then the location gets unlimited space, and at the end no leader may lag.
+// location may be nearly full. Then the location gets unlimited space, and then no leader may lag. At the end,
+// a writer loops while a directory has little space, and the backups must keep up.
 //
 // Invariants: this code reads no clock and no random generator without a seed, and no event depends on the order of a
 // dictionary or a set.
@@ -16,7 +17,7 @@ import MartletBackupCore
 import MartletPrimitives
 
 package struct BackupViolation: Error, CustomStringConvertible, Sendable {
-    /// `lag`, `removal`, `room`, `contents` or `liveness`.
+    /// `lag`, `removal`, `room`, `loop`, `contents` or `liveness`.
     package let checker: String
     let message: String
 
@@ -78,6 +79,7 @@ package final class BackupSimulation {
     /// The time of the last mishap, or of its end.
     var disturbedAt = 0
     var steps = 0
+    var isInLoopPhase = false
 
     private let seed: UInt64
     private let print: ((String) -> Void)?
@@ -138,6 +140,7 @@ package final class BackupSimulation {
         location.capacityBytes = .max
         pass(milliseconds: 150_000)
         check { () throws(BackupViolation) in try BackupChecker(self).checkLiveness() }
+        if !options.isBucket, options.changesMilliseconds > 0 { runLoop() }
 
         let report = BackupSimulationReport(
             seed: seed, violation: violation, steps: steps, counters: counters, options: "\(options)",
@@ -147,6 +150,27 @@ package final class BackupSimulation {
         jobs = Heap()
         lines = []
         return report
+    }
+
+    /// Lets one cluster write several times as much as the directory has room for.
+    private func runLoop() {
+        guard let cluster = pick(running) else { return }
+        for other in running where other !== cluster { switchOff(other) }
+        cluster.isIdle = false
+        pass(milliseconds: 60_000)
+
+        trace("a writer loops")
+        let snapshotBytes = SimulatedLocation.snapshotBytes
+        if random.chance(oneIn: 2) { location.evictionBytes = 2 * snapshotBytes }
+        let sparedBytes = location.evictionBytes + location.room.marginBytes
+        location.capacityBytes = location.usedBytes + sparedBytes + random.next(in: 5..<8) * snapshotBytes
+        cluster.isLooping = true
+        isInLoopPhase = true
+
+        for _ in 0..<20 {
+            pass(milliseconds: 10_000)
+            check { () throws(BackupViolation) in try BackupChecker(self).checkLiveness() }
+        }
     }
 
     private func pass(milliseconds: Int) {

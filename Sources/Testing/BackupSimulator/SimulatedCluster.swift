@@ -9,6 +9,7 @@ struct SimulatedLog {
         let revision: Int64
         /// The simulated time of the commit in milliseconds, without the error of any member's clock.
         let time: Int
+        var payloadBytes = 0
     }
 
     var records: [Record]
@@ -67,6 +68,8 @@ final class SimulatedCluster {
     var isRunning = true
     /// An idle cluster has no writes.
     var isIdle = false
+    /// True while a controller rewrites a large object in a loop.
+    var isLooping = false
 
     init(number: Int, history: UInt64, log: SimulatedLog, past: SimulatedPast) {
         self.number = number
@@ -156,6 +159,10 @@ final class SimulatedProcess {
     var seen: [BackupName] = []
     /// The names of the snapshots that the process has written but not yet verified.
     var unverified: Set<String> = []
+    /// The names of all snapshots that the process has written.
+    var written: Set<String> = []
+    /// True if the snapshot lane's last measurement showed little room.
+    var isShortOfRoom = false
     var debt: SimulatedMember.Debt?
     /// The cached state that the location restores. It is valid while the location has this version.
     var restorable: (version: Int, state: BackupChecker.Restorable)?

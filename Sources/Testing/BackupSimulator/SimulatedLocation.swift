@@ -22,6 +22,8 @@ final class SimulatedLocation {
     static let snapshotBytes = 10_000
 
     var capacityBytes = Int.max
+    /// The kubelet evicts its pods when less than this is free.
+    var evictionBytes = 0
     var faults: Set<Fault> = []
     /// The time that the manual allows a member to notice damage.
     private let noticeMilliseconds: Int
@@ -47,6 +49,14 @@ final class SimulatedLocation {
     }
 
     var usedBytes: Int { files.reduce(0) { $0 + $1.sizeBytes } }
+
+    var room: LocationRoom {
+        var room = LocationRoom(freeBytes: max(0, min(capacityBytes, 1 << 40) - usedBytes))
+        room.evictionBytes = evictionBytes
+        room.marginBytes = evictionBytes / 2
+        room.smallBytes = Self.snapshotBytes / 2
+        return room
+    }
 
     /// Notes that files were lost or spoiled without their writer's knowledge.
     func noteDamage(at time: Int) {

@@ -125,6 +125,7 @@ extension ServerTests {
                 guard ending == .rehearsal else { return }
 
                 let remove = ["backup", "remove", place.path, "--history", history.hex(width: 16)]
+                try await server.waitForDiagnosis("A removal loses all of them")
                 try await server.waitForDiagnosis("martletctl backup remove PLACE --history \(history.hex(width: 16))")
                 await server.terminate()
                 let all = backups(in: place.path)

@@ -122,7 +122,7 @@ package struct BackupRetention {
 
     /// The files of the owner's history, except those that are ahead of the owner or belong to another branch. The
     /// earlier files of their chains are left out too, because a restore of such a file needs them.
-    private func precedingState(_ names: [BackupName]) -> [BackupName] {
+    func precedingState(_ names: [BackupName]) -> [BackupName] {
         let own = names.filter { $0.history == history }
         var forkIndexes: [ChainID: LogIndex] = [:]
         for name in own where !branch.contains(name) {

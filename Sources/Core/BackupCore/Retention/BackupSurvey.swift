@@ -21,6 +21,8 @@ package struct BackupSurvey {
         package let sizeBytes: Int
         /// True if the operator has ended the history, but it has written more backups since.
         package let livesOn: Bool
+        /// True if a restore has led from that history to the writer's, or has replaced its data.
+        package let isPredecessor: Bool
     }
 
     private let files: [BackupFile]
@@ -72,6 +74,13 @@ package struct BackupSurvey {
         }
     }
 
+    /// The files of the writer's history that provably precede its state, and that no other branch needs.
+    var precedingState: [BackupFile] {
+        let retention = BackupRetention(maker, history: history, branch: lineage.branch, counts: .init())
+        let texts = Set(retention.precedingState(names).map(\.text))
+        return files.filter { texts.contains($0.text) }
+    }
+
     /// The other histories, without the ended ones that are still ageing out.
     package var others: [Other] {
         BackupHistory.group(BackupChain.group(names.filter { $0.history != history })).compactMap { other in
@@ -83,9 +92,10 @@ package struct BackupSurvey {
                 return nil
             }
 
+            let isAncestor = lineage.ancestors.prefix { !$0.isGivenUp }.contains { $0.history == other.id }
             return Other(
                 history: other, sizeBytes: own.reduce(0) { $0 + ($1.sizeBytes ?? 0) },
-                livesOn: ended?.livesOn(among: names) ?? false)
+                livesOn: ended?.livesOn(among: names) ?? false, isPredecessor: isAncestor || ended != nil)
         }
     }
 }

@@ -40,6 +40,8 @@ package struct BackupMember: Sendable {
     /// The calendar time, in seconds since 1970.
     package var seconds: Int
     package var revision: Int64 = 1
+    /// The size of the store with its history, which a snapshot does not exceed.
+    package var storeBytes = 0
     /// True if this process started with a new, empty store.
     package var beganEmpty = false
     package var leader = MemberID.none
@@ -90,6 +92,8 @@ package enum BackupAction: Sendable {
     case ask([MemberID])
     /// The result is `listed`.
     case list(ListingScope)
+    /// Reads the free space of a directory. The result is `measured`.
+    case measure
     /// Writes an incremental file. The result is `written`.
     case send([ChangeBatch], as: BackupName)
     /// Opens an image of the store with all applied entries, for the next action only. The result is `opened`.
@@ -111,6 +115,8 @@ package enum BackupEvent: Sendable {
     case woke
     case responded([PeerAnnouncement])
     case listed([BackupFile])
+    /// Nil if the location does not tell its free space.
+    case measured(LocationRoom?)
     case opened(BackupMoment)
     case written(BackupReceipt)
     /// The name with the history and the entry that the content proves.

@@ -28,6 +28,8 @@ package enum BackupNotice: Sendable {
     case leftChain(reason: String)
     case lostSnapshots
     case removalRefused(String)
+    /// The incremental files up to this moment were removed for lack of room.
+    case thinned(through: BackupMoment, fileCount: Int)
     /// Old backups stay, because the settings of these members are unknown.
     case awaitsSettings([String])
     case forked(String)
@@ -37,6 +39,14 @@ package enum BackupNotice: Sendable {
 
 /// What a member has noticed about its backups.
 package struct LocationFacts: Sendable {
+    /// Incremental files that were removed for lack of room, although the retention keeps them.
+    package struct Thinned: Sendable {
+        /// The end of the last such file.
+        package let end: BackupMoment
+        let expiryMilliseconds: Int
+    }
+
+    package var thinned: Thinned?
     package var others: [BackupSurvey.Other] = []
     /// True if one of `others` may be the data that this member has lost.
     package var mayHaveLostData = false
@@ -59,6 +69,8 @@ package struct BackupStatus: Sendable {
     package var changesMilliseconds = 0
     /// The calendar time of the newest snapshot's state; 0 if none is known.
     package var lastSuccessSeconds = 0
+    /// The same time on the monotonic clock, which stands still while the machine sleeps.
+    package var lastSuccessMilliseconds: Int?
     /// The time of the oldest change that a restore may lack, apart from the backlog.
     var lossSince: Int?
     /// True if the backlog contains only unsent entries. A follower's backlog also contains sent ones.

@@ -35,6 +35,7 @@ struct ChangeLane: Sendable {
     /// The round sends no entry after this one, so that it ends under a steady load.
     var roundEnd = LogIndex.zero
     var isLastRound = false
+    var reading = RoomReading.outdated
     var loggedMilliseconds: Int?
 }
 
@@ -49,12 +50,17 @@ extension BackupTurn {
         switch (changes.action, event) {
         case (_, .woke):
             changes.isLastRound = member.isStopping
+            changes.reading = .outdated
             changes.roundEnd = backlog.last.index
             let needsPeerSettings = leadingTerm == nil || !schedule.isEncrypted
             if needsPeerSettings, let others = peers.question(member) { return .ask(others) }
             return beginRound()
 
         case (.ask, _): return beginRound()
+
+        case (.measure, _):
+            changes.reading = RoomReading(event)
+            return sendNext()
 
         case (.list, _):
             guard case .takeover(let term) = changes.listing else { return finishCheck(event) ?? sendNext() }
@@ -70,15 +76,11 @@ extension BackupTurn {
             changes.link?.refusal = nil
             if snapshots.refusal == nil { snapshots.hasTriedRoom = false }
             ledger.note(receipt, member)
+            room.bytesSinceSnapshot += receipt.sizeBytes
             guard changes.link?.unread.isEmpty == false else { return .verify(receipt) }
             return noteSent(receipt, isRead: false)
 
-        case (.send, .failed(let failure)):
-            let refusal = (changes.link?.refusal ?? RefusedWrites()).repeated(by: failure)
-            changes.link?.refusal = refusal
-            // The snapshot lane makes room. After the second refusal it repeats its attempts without a wake-up.
-            effects.wakesOtherLane = refusal.count <= 2
-            return failRound(failure.text)
+        case (.send, .failed(let failure)): return noteRefusedChanges(failure)
 
         case (.verify(let receipt), _):
             return changes.link?.pending == nil ? finishReadBack(event) : finishVerifying(receipt, event)
@@ -95,17 +97,42 @@ extension BackupTurn {
     }
 
     private mutating func sendNext() -> BackupAction {
-        guard let link = changes.link, link.sent < changes.roundEnd else { return finishSending() }
+        skipToNewBase()
+        guard let link = changes.link else { return finishSending() }
+
+        // A round without changes measures too, because other files may have taken the room.
+        if needsMeasuring(changes.reading), !changes.isLastRound { return .measure }
+        guard link.sent < changes.roundEnd else {
+            if awaitsRelief(beforeWriting: 0) { return endRound() }
+            return finishSending()
+        }
         if let obstacle = obstacle() { return wait(for: obstacle) }
 
+        // A relief may supersede entries that the backlog has dropped.
+        if isAwaitingRelief { return endRound() }
         guard let batches = link.pending ?? backlog.nextBatches(after: link.sent, through: link.term) else {
             giveUp("the backlog of changes has overflowed")
             return finishSending()
         }
         if batches.isEmpty { return finishSending() }
 
+        let bytes = batches.reduce(0) { $0 + $1.footprintBytes }
+        if link.pending == nil { room.bytesSinceRelief += bytes }
         changes.link?.pending = batches
+        if awaitsRelief(beforeWriting: bytes) { return endRound() }
+        if let failure = refusalOfChanges(bytes: bytes) { return noteRefusedChanges(failure) }
+
+        let isLastFile = batches.contains { $0.end.index >= changes.roundEnd }
+        if !isLastFile { changes.reading = .outdated }
         return .send(batches, as: BackupName(of: batches, in: link.chain, isEncrypted: schedule.isEncrypted))
+    }
+
+    private mutating func noteRefusedChanges(_ failure: BackupFailure) -> BackupAction {
+        let refusal = (changes.link?.refusal ?? RefusedWrites()).repeated(by: failure)
+        changes.link?.refusal = refusal
+        // The snapshot lane makes room. After the second refusal it repeats its attempts without a wake-up.
+        if refusal.count <= 2 { effects.wakesOtherLane = true }
+        return failRound(failure.text)
     }
 
     private mutating func finishSending() -> BackupAction {

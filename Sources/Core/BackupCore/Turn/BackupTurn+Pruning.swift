@@ -24,10 +24,15 @@ struct Inventory: Sendable {
     mutating func remove(_ texts: Set<String>) { files.removeAll { texts.contains($0.text) } }
 }
 
-/// The removal of the expired files.
+/// The removal of the expired files, or of those that `Thinning` has chosen.
 struct Pruning: Sendable {
-    /// The snapshot that was just verified; nil after a refused write.
+    /// The snapshot that was just verified; nil if the removal is to make room.
     let newest: BackupName?
+    /// True if no snapshot fits, although the location has not refused a write yet.
+    var isFull = false
+    var isThinning = false
+    /// The end of the last incremental file that the thinning has removed.
+    var thinnedEnd: BackupMoment?
     /// The files that are left to remove; nil until they are chosen.
     var queue: ArraySlice<BackupName>?
     var removed: Set<String> = []
@@ -84,6 +89,7 @@ extension BackupTurn {
         }
 
         guard let known = snapshots.inventory?.files else { return }
+        noteSizes()
         snapshots.unverified.removeAll { attempt in !known.contains { !$0.isPart && $0.name == attempt.receipt.name } }
     }
 
@@ -104,7 +110,7 @@ extension BackupTurn {
         return schedule.isContinuous && isAbandoned
     }
 
-    private func survey() -> BackupSurvey {
+    func survey() -> BackupSurvey {
         guard let history = member.lineage.history else { invariantFailed("a round needs a history") }
 
         let known = snapshots.inventory?.files ?? []
@@ -135,12 +141,12 @@ extension BackupTurn {
         if pruning.queue == nil {
             // After a change of settings the round chooses again. Files that it has removed must not count as kept.
             snapshots.inventory?.remove(pruning.removed)
-            pruning.queue = expired(newest: pruning.newest)[...]
+            pruning.queue = expired(newest: pruning.newest, isFull: pruning.isFull)[...]
         }
 
         // A snapshot that could not be removed still needs its incremental files. There may be thousands of those, so a
-        // stopping member leaves them too.
-        let removesIncrementalFiles = pruning.refusals.isEmpty && !member.isStopping
+        // stopping member leaves them too. But it finishes a thinning, which would else leave a hole like a lost file.
+        let removesIncrementalFiles = pruning.refusals.isEmpty && (pruning.isThinning || !member.isStopping)
         let removesSnapshots = pruning.refusals.count < Self.refusalsMax
         if let next = pruning.queue?.first, next.kind == .changes ? removesIncrementalFiles : removesSnapshots {
             snapshots.round.pruning = pruning
@@ -151,6 +157,7 @@ extension BackupTurn {
         if let text = pruning.refusals.first { effects.notices.append(.removalRefused(text)) }
         snapshots.inventory?.remove(pruning.removed)
         snapshots.round.hasRemoved = !pruning.removed.isEmpty
+        noteRoom(after: pruning)
 
         let isWriteRefused = snapshots.round.isRefused || activeLink?.refusal != nil
         if pruning.newest == nil, isWriteRefused {
@@ -166,17 +173,20 @@ extension BackupTurn {
             return
         }
 
-        snapshots.round.pruning?.queue?.removeFirst()
+        let name = snapshots.round.pruning?.queue?.removeFirst()
         if case .failed(let failure) = event {
             snapshots.round.pruning?.refusals.append(failure.text)
         } else {
             snapshots.round.pruning?.removed.insert(text)
+            let isThinned = name?.kind == .changes && snapshots.round.pruning?.isThinning == true
+            if isThinned { snapshots.round.pruning?.thinnedEnd = name?.end }
         }
     }
 
-    private mutating func expired(newest: BackupName?) -> [BackupName] {
+    private mutating func expired(newest: BackupName?, isFull: Bool) -> [BackupName] {
         // A single refusal without a reason may be transient, so it must not trigger the stricter retention.
-        let isShortOfSpace = newest == nil && refusals.contains { $0.isFull || $0.count >= 2 }
+        let isRefused = newest == nil && refusals.contains { $0.isFull || $0.count >= 2 }
+        let isShortOfSpace = isFull || isRefused
 
         // When space is short, new backups matter more than old ones that an unreachable member may want to keep.
         let unheard = isShortOfSpace ? [] : peers.unheard(member)

@@ -29,6 +29,11 @@ struct SnapshotLane: Sendable {
         var startMilliseconds: Int?
         /// The name of a snapshot that could not be shown to be encrypted for the current recipients.
         var unfit: String?
+        /// Nil unless the other lane has asked this round to make room.
+        var relief: ReliefStep?
+        var reading = RoomReading.outdated
+
+        var isSavingForRoom: Bool { if case .thin = relief { true } else { false } }
     }
 
     var action = BackupAction.end
@@ -42,6 +47,7 @@ struct SnapshotLane: Sendable {
     /// True if the last pruning after a refusal found nothing to remove.
     var hasTriedRoom = false
     var lastSuccessSeconds = 0
+    var lastSuccessMilliseconds: Int?
     var neighbours = Neighbours()
 }
 
@@ -52,6 +58,7 @@ extension BackupTurn {
         switch (snapshots.action, event) {
         case (_, .woke):
             snapshots.round = SnapshotLane.Round(chain: activeLink?.chain)
+            if room.waitingBytes != nil { snapshots.round.relief = .expire }
             if schedule.isContinuous, snapshots.round.chain == nil {
                 return .wait(milliseconds: schedule.snapshotMilliseconds)
             }
@@ -59,6 +66,7 @@ extension BackupTurn {
             return peers.question(member).map(BackupAction.ask) ?? beginInventory()
         case (.ask, _): return beginInventory()
         case (.list(let scope), .listed(let files)): noteInventory(files, scope)
+        case (.measure, _): snapshots.round.reading = RoomReading(event)
         case (.identify(let name), _): noteIdentity(of: name, event)
         case (.remove(let text), _): noteRemoval(of: text, event)
         case (.checkRecipients(let name), .done): snapshots.fit = name.text
@@ -67,6 +75,7 @@ extension BackupTurn {
         case (.writeImage, .written(let receipt)):
             snapshots.refusal = nil
             snapshots.hasTriedRoom = false
+            snapshots.round.reading = .outdated
             noteWritten(receipt)
             snapshots.inventory?.add(BackupFile(receipt.name, sizeBytes: receipt.sizeBytes))
             return .verify(receipt)
@@ -108,6 +117,7 @@ extension BackupTurn {
             return snapshots.round.hasRemoved ? .wait(milliseconds: 0) : waitForSnapshot(Self.retryMillisecondsMax)
         }
         if let start = snapshots.round.startMilliseconds {
+            if let action = continueRelief() { return action }
             return waitForSnapshot(schedule.snapshotMilliseconds - (member.milliseconds - start))
         }
 
@@ -118,7 +128,7 @@ extension BackupTurn {
 
         // The other lane ends the wait when it has a chain again.
         guard snapshots.round.chain == activeLink?.chain else { return waitForSnapshot(.max) }
-        return waitIfNotDue() ?? openImage()
+        return continueRelief() ?? waitIfNotDue() ?? openImage()
     }
 
     private func waitForSnapshot(_ milliseconds: Int) -> BackupAction {
@@ -144,6 +154,7 @@ extension BackupTurn {
         guard var newest = own.max(by: BackupName.precedes) else {
             if chain == nil, snapshots.verified.take() != nil {
                 snapshots.lastSuccessSeconds = 0
+                snapshots.lastSuccessMilliseconds = nil
                 effects.notices.append(.lostSnapshots)
             }
             return nil
@@ -163,11 +174,13 @@ extension BackupTurn {
 
         let isUnchanged = chain != nil && newest.end.entry == backlog.last
         snapshots.lastSuccessSeconds = isUnchanged ? member.seconds : newest.end.seconds
-        guard isUnchanged || (0..<schedule.snapshotMilliseconds).contains(ageMilliseconds) else { return nil }
+        if isUnchanged { ageMilliseconds = 0 }
+        snapshots.lastSuccessMilliseconds = member.milliseconds - ageMilliseconds
+        guard (0..<schedule.snapshotMilliseconds).contains(ageMilliseconds) else { return nil }
 
         // A refused snapshot is no longer wanted.
         snapshots.refusal = nil
-        return waitForSnapshot(isUnchanged ? .max : schedule.snapshotMilliseconds - ageMilliseconds)
+        return waitForSnapshot(schedule.snapshotMilliseconds - ageMilliseconds)
     }
 
     /// True for a snapshot that counts for the schedule: one of this chain, or without a chain one of this member.
@@ -181,8 +194,11 @@ extension BackupTurn {
 
     // MARK: Saving
 
-    private mutating func openImage() -> BackupAction {
+    mutating func openImage() -> BackupAction {
         if let obstacle = obstacle() { return waitForSnapshot(after: obstacle) }
+        if needsMeasuring(snapshots.round.reading) { return .measure }
+        if let failure = refusalOfSnapshot() { return noteRefused(failure) }
+
         snapshots.round.startMilliseconds = member.milliseconds
         return .openImage
     }
@@ -229,10 +245,16 @@ extension BackupTurn {
         guard let attempt = snapshots.unverified.last else { invariantFailed("only an attempt is verified") }
         let name = attempt.receipt.name
 
+        let sinceLastMilliseconds = snapshots.verified.map { attempt.startMilliseconds - $0.startMilliseconds } ?? .max
+        let isEarly = sinceLastMilliseconds < schedule.snapshotMilliseconds * 9 / 10
+        if isEarly || snapshots.round.isSavingForRoom { room.extras.insert(name.text) }
+        noteSizes()
+
         // The location is readable again, so the earlier attempts count like the snapshots of another process.
         snapshots.unverified = []
         snapshots.verified = attempt
         snapshots.lastSuccessSeconds = name.end.seconds
+        snapshots.lastSuccessMilliseconds = attempt.startMilliseconds
         snapshots.round.pruning = Pruning(newest: name)
         effects.notices.append(.saved(attempt.receipt, milliseconds: member.milliseconds - attempt.startMilliseconds))
 

@@ -75,6 +75,7 @@ package final class ChangeBacklog: Sendable {
     }
 
     package var last: EntryID { content.withLock { $0.last } }
+    var bytes: Int { content.withLock { $0.bytes } }
     var oldestMilliseconds: Int? { content.withLock { $0.oldestMilliseconds } }
 
     /// True if the entry is a part of this member's history, and all later ones are still here.
@@ -141,6 +142,6 @@ package final class ChangeBacklog: Sendable {
 }
 
 extension ChangeBatch {
-    /// The approximate memory of the batch.
-    fileprivate var footprintBytes: Int { entries.reduce(96) { $0 + $1.payload.count + 80 } }
+    /// The approximate memory of the batch. It takes no more than that in an incremental file.
+    var footprintBytes: Int { entries.reduce(96) { $0 + $1.payload.count + 80 } }
 }

@@ -15,6 +15,12 @@ package struct BackupReport: Report {
     /// Describes the backups of the member's own history that contain changes which the member lacks; empty if there
     /// are none.
     package var otherBranch = ""
+    /// The subset of `otherHistoryIDs` that this cluster had before a restore.
+    package var predecessorIDs: [String] = []
+    /// Describes the moment up to which incremental files were removed for lack of space; empty if none were.
+    package var thinnedThrough = ""
+    /// The age of the newest snapshot, without the time in which the machine slept; nil if it is unknown.
+    package var awakeSeconds: Double?
 
     package init() {}
 
@@ -26,5 +32,8 @@ package struct BackupReport: Report {
         field("otherBranch", &otherBranch)
         field("otherHistoryIDs", &otherHistoryIDs)
         field("unknownRecipients", &unknownRecipients)
+        field("predecessorIDs", &predecessorIDs)
+        field("thinnedThrough", &thinnedThrough)
+        field("awakeSeconds", &awakeSeconds)
     }
 }

@@ -31,12 +31,23 @@ extension Examination {
         if backups.isLocationFull {
             let thinning = report.flags.filter { $0.name.hasPrefix("backup-keep-") && $0.value != "0" }
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
-            let others = backups.otherHistories.isEmpty ? "" : " remove another history with `backup remove`,"
+            let others = backups.otherHistories.isEmpty ? "" : " give up another history with `backup remove`,"
             add(
                 .warning, .backupLocationFull, "The backup location of \(member.title) is full.",
                 why: "No new backup is saved. The location needs space for one more snapshot than it keeps.",
                 remedy: "Give the location more space,\(others) or lower \(flags) and run on the member's host:",
                 command: "systemctl restart \(service)")
+        }
+
+        if !backups.thinnedThrough.isEmpty {
+            add(
+                .note, .backupThinned,
+                "The backup location of \(member.title) ran short of space, so its incremental files up to "
+                    + "\(backups.thinnedThrough) were removed.",
+                why: "Before that moment, a restore or an undelete finds only what the snapshots contain.",
+                remedy: "Give the location more space, or stop the client that writes so much. This shows what is "
+                    + "written most:",
+                command: "martletctl du")
         }
 
         if !backups.otherBranch.isEmpty, cluster.members.count == 1 {
@@ -83,22 +94,32 @@ extension Examination {
             let id = backups.otherHistoryIDs.count == 1 ? backups.otherHistoryIDs[0] : "ID"
             add(
                 .note, .backupOtherHistory, text,
-                why:
-                    "They stay until you remove them, and a restore may need --history to "
-                    + "choose between the histories.",
-                remedy: "If they belong to a cluster that still runs, leave them. Otherwise this shows what a removal "
-                    + "would delete\(location.hint):",
+                why: "They stay until you remove them, and a restore may need --history to choose between the "
+                    + "histories. \(backups.lossByRemoval)",
+                remedy: "Leave them if you may need that data, or if they belong to a cluster that still runs. "
+                    + "Otherwise this shows what a removal would delete\(location.hint):",
                 command: "martletctl backup remove\(location.word) --history \(id)")
             return
         }
 
         add(
             .warning, .backupOtherHistory, text,
-            why: "The member may have started empty after it lost its data, or its disk is not mounted.",
+            why: "The member may have started empty after it lost its data, or its disk is not mounted. "
+                + backups.lossByRemoval,
             remedy:
                 "If those backups contain the data that you want, restore them with "
                 + "\(isSetUp ? "restore" : "snapshot restore") --history. If nobody needs them, backup remove "
                 + "--history removes them. This lists the backups\(location.hint):",
             command: "martletctl backup list\(location.word)")
+    }
+}
+
+extension BackupReport {
+    /// Says what is lost with the backups of the other histories.
+    fileprivate var lossByRemoval: String {
+        guard !predecessorIDs.isEmpty else { return "After a removal, their data can never be restored from here." }
+        return "The backups of this cluster from before its restore are in history "
+            + "\(predecessorIDs.joined(separator: " and ")). A removal loses all of them: you could no longer restore "
+            + "or undelete anything from that time, nor recover the writes that the restore left out."
     }
 }

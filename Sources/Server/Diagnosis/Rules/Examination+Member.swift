@@ -151,7 +151,9 @@ extension Examination {
         let interval = Double(report.backupIntervalSeconds)
         let age = report.time - report.backupTime
         let wasBackupDue = report.backupFailures > 0 || report.runningSeconds > 2 * interval
-        guard interval > 0, age > 2 * interval, wasBackupDue else { return }
+        // A machine that sleeps writes nothing, and its schedule stands still.
+        let awakeAge = min(age, report.backups.awakeSeconds ?? age)
+        guard interval > 0, awakeAge > 2 * interval, wasBackupDue else { return }
 
         // With continuous backups, only the lag tells what a restore loses.
         let isContinuous = report.backupChangesIntervalSeconds > 0

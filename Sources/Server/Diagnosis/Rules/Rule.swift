@@ -55,6 +55,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case backupLags = "backup-lags"
     case backupWithheld = "backup-withheld"
     case backupLocationFull = "backup-place-full"
+    case backupThinned = "backup-thinned"
     case backupForked = "backup-forked"
     case backupOtherHistory = "backup-other-history"
     case volatileStoreDown = "volatile-store-down"
@@ -193,13 +194,16 @@ package enum Rule: String, CaseIterable, Sendable {
             "`--force-new-cluster` was [left in the settings](../operating/recovery.md#force-a-new-cluster)."
         case .memberLags: "A member is 5,000 entries behind."
         case .watchesLag: "Slow watchers are 1,000 revisions behind."
-        case .backupOverdue: "Two scheduled backups are missing."
+        case .backupOverdue: "Two scheduled backups are missing. Time in which the machine slept does not count."
         case .backupLags:
             "The continuous backup is more than three intervals plus ten seconds behind."
         case .backupWithheld:
             "A member writes no backups, because it lacks the `--backup-recipient` of another."
         case .backupLocationFull:
             "The backup location is out of space, although the member has removed all backups that it need not keep."
+        case .backupThinned:
+            "A note: incremental files were removed early, because "
+                + "[space ran out](../operating/backups.md#when-space-runs-out)."
         case .backupForked:
             "The backup location has [backups of another branch](backup-histories.md#clones-and-old-images) of "
                 + "the member's history, with changes that the member lacks. It is critical for a member without "

@@ -37,6 +37,10 @@ struct BackupLog {
         case .lostSnapshots: logger.warning("the backup location has lost backups", metadata: ["to": "\(address)"])
         case .removalRefused(let error):
             logger.warning("old backups cannot be removed", metadata: ["error": "\(error)"])
+        case .thinned(let end, let fileCount):
+            logger.warning(
+                "the backup location is short of space: removed the oldest incremental files, which a snapshot follows",
+                metadata: ["to": "\(address)", "files": "\(fileCount)", "through-revision": "\(end.revision)"])
         case .awaitsSettings(let members):
             logger.warning(
                 "old backups are kept until every member has reported its --backup-keep, or the location is full",

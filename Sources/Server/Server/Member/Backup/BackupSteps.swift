@@ -89,6 +89,7 @@ final class BackupSteps: Sendable {
         var member = BackupMember(
             id: id, lineage: lineage, milliseconds: BackupMetrics.nowMilliseconds, seconds: UTCTime.now)
         member.revision = numbers.currentRevision
+        member.storeBytes = numbers.liveBytes
         member.beganEmpty = origin.awaitsBootstrap && lineage.ancestors.isEmpty
         member.leader = MemberID(raft.leader.load(ordering: .relaxed))
         if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }

@@ -71,6 +71,7 @@ final class BackupWorker: @unchecked Sendable {
         case .end: return .done
         case .ask(let members): return .responded(Self.ask(members, peers))
         case .list(let scope): return .listed(try location.files(in: scope))
+        case .measure: return .measured(try location.room())
         case .send(let batches, let name):
             guard let chain = name.chain else { invariantFailed("an incremental file belongs to a chain") }
             var file: Bytes? = IncrementalFile(chain: chain, batches: batches).encoded()

@@ -31,6 +31,10 @@ package struct BackupSettings: Sendable {
         .number(
             "backup-keep-weekly", "number of weeks whose first snapshot is kept too; 6 is recommended", 0...100_000,
             \.backup.kept.weekly),
+        .number(
+            "backup-free-percent",
+            "percentage of the host's own disk that growing backups leave free: the kubelet's eviction threshold",
+            0...90, \.backup.location.freePercent),
         // As with age, a repeated flag adds a recipient. A recipient that was silently dropped could not decrypt the
         // backups.
         .custom(

@@ -93,6 +93,8 @@ final class GuardedDirectory: BackupLocation {
 
     func remove(_ name: String) throws { try perform { [directory] _ in try directory.remove(name) } }
 
+    func room() throws -> LocationRoom? { try perform { [directory] _ in try directory.room() } }
+
     /// Runs `body` on a new thread. The chunks that it asks for are produced on the caller's thread.
     private func perform<Value>(
         chunks next: () throws -> Bytes? = { nil }, _ body: @escaping (() throws -> Bytes?) throws -> Value

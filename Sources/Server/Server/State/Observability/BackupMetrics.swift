@@ -43,6 +43,9 @@ final class BackupMetrics: MetricsSection {
         report.withheldFor = facts.withheldFor
         report.unknownRecipients = facts.unknownRecipients
         report.otherBranch = facts.otherBranch
+        report.predecessorIDs = facts.others.filter(\.isPredecessor).compactMap { $0.history.id?.hex(width: 16) }
+        report.thinnedThrough = facts.thinned?.end.description ?? ""
+        report.awakeSeconds = status.lastSuccessMilliseconds.map { Double(Self.nowMilliseconds - $0) / 1000 }
         return report
     }
 

@@ -1,0 +1,182 @@
+import MartletBackupCore
+import MartletPrimitives
+import Testing
+
+/// A directory that runs short of room. A snapshot has 50 kB, and a looping writer adds 20 kB in each interval.
+@Suite struct RoomTests {
+    private static let reserveBytes = 500_000
+    private static let evictionBytes = 2_000_000
+
+    private let rig = Rig(snapshotSeconds: 600, keep: 4, isBucket: false)
+
+    private var chains: [BackupChain] { BackupChain.group(rig.files.map(\.name)) }
+    private var names: Set<String> { Set(rig.files.map(\.text)) }
+
+    private func start(freeBytes: Int, isOwnDisk: Bool = true) {
+        var disk = LocationRoom(freeBytes: freeBytes)
+        if isOwnDisk {
+            disk.reserveBytes = Self.reserveBytes
+            disk.sparePods(percent: 5, ofDiskBytes: 20 * Self.evictionBytes)
+            disk.smallBytes = 400_000
+        }
+        rig.disk = disk
+        rig.start()
+    }
+
+    /// Lets other files take all but this much.
+    private func leaveFree(_ bytes: Int) {
+        let takenBytes = (rig.room?.freeBytes ?? 0) - bytes
+        rig.disk?.freeBytes -= takenBytes
+    }
+
+    private func loop(seconds: Int) {
+        rig.payloadBytes = 20_000
+        rig.run(seconds: seconds)
+        rig.payloadBytes = 0
+    }
+
+    private func expectNewestStateWithoutDamage() {
+        #expect(chains.last?.spans.last?.end.entry == rig.last)
+        #expect(chains.flatMap(\.spans).compactMap(\.gap) == [])
+        #expect(rig.lagSeconds == 0)
+    }
+
+    @Test(arguments: [2_700_000, 3_500_000, 5_000_000]) func loopLeavesTheKubeletsLimitFree(freeBytes: Int) {
+        start(freeBytes: freeBytes)
+
+        for _ in 0..<300 {
+            loop(seconds: 10)
+            expectNewestStateWithoutDamage()
+        }
+
+        #expect(rig.lowestFreeBytes > Self.evictionBytes)
+        #expect(rig.status.facts.thinned != nil)
+    }
+
+    @Test(arguments: [200_000, 400_000, 2_000_000]) func loopNeverFillsAnotherDisk(freeBytes: Int) {
+        start(freeBytes: freeBytes, isOwnDisk: false)
+
+        for _ in 0..<300 {
+            loop(seconds: 10)
+            expectNewestStateWithoutDamage()
+        }
+    }
+
+    @Test func extraSnapshotsDisplaceNoScheduledOnesAndTheNoteEnds() {
+        start(freeBytes: 500_000, isOwnDisk: false)
+        rig.run(seconds: 610)
+        let scheduled = chains.flatMap(\.snapshots).map(\.text)
+
+        loop(seconds: 1000)
+        #expect(names.isSuperset(of: scheduled))
+        #expect(rig.snapshotCount <= 4)
+
+        leaveFree(10_000_000)
+        rig.run(seconds: 2500)
+        #expect(rig.status.facts.thinned == nil)
+    }
+
+    @Test func onlyTheOldestIncrementalFilesGo() {
+        start(freeBytes: 4_000_000, isOwnDisk: false)
+
+        loop(seconds: 1900)
+
+        #expect(chains[0].incrementalFiles[0].first == chains[0].snapshots[1].end.index.advanced(by: 1))
+    }
+
+    @Test(arguments: [2_300_000, 2_010_000, 1_990_000, 700_000])
+    func smallBackupsLoseNothingToOtherFiles(freeBytes: Int) {
+        start(freeBytes: 9_000_000)
+        rig.run(seconds: 700)
+        let before = names
+
+        leaveFree(freeBytes)
+        rig.run(seconds: 700)
+
+        #expect(names.isSuperset(of: before))
+        #expect(rig.snapshotCount == 3)
+        expectNewestStateWithoutDamage()
+    }
+
+    @Test func nothingGoesUntilItWouldHelpThePods() {
+        start(freeBytes: 9_000_000)
+        loop(seconds: 400)
+        let before = names
+
+        leaveFree(900_000)
+        rig.run(seconds: 300)
+        #expect(names.isSuperset(of: before))
+
+        leaveFree(1_800_000)
+        rig.run(seconds: 130, isWriting: false)
+        #expect(rig.room?.freeBytes ?? 0 > Self.evictionBytes)
+    }
+
+    @Test func nothingGoesWhenOtherFilesTakeTheReserve() {
+        start(freeBytes: 9_000_000)
+        rig.run(seconds: 1300)
+        let before = names
+
+        leaveFree(100_000)
+        rig.run(seconds: 700)
+
+        #expect(names == before)
+        #expect(rig.status.facts.isFull)
+    }
+
+    @Test func fullDirectoryRecoversAndKeepsAnotherHistory() {
+        let end = BackupMoment(entry: EntryID(term: Term(2), index: LogIndex(3)), revision: 2, seconds: Rig.monday)
+        let chain = ChainID(number: 0, history: 8)
+        let foreign = BackupName(.changes, of: chain, first: LogIndex(3), end: end, isEncrypted: false)
+        rig.files = [BackupFile(foreign, sizeBytes: 1_000_000)]
+        start(freeBytes: 9_000_000, isOwnDisk: false)
+        loop(seconds: 900)
+
+        leaveFree(0)
+        rig.start()
+        rig.run(seconds: 20)
+
+        expectNewestStateWithoutDamage()
+        #expect(names.contains(foreign.text))
+    }
+
+    @Test(arguments: [true, false]) func failedReliefLosesNothingAndSparesThePods(refusesRemovals: Bool) {
+        start(freeBytes: 3_300_000)
+        loop(seconds: 100)
+        let before = names
+
+        rig.refusesRemovals = refusesRemovals
+        rig.refusesReadingSnapshots = !refusesRemovals
+        loop(seconds: 590)
+        #expect(names.isSuperset(of: before))
+        #expect(rig.snapshotCount == 2)
+        #expect(rig.lowestFreeBytes > Self.evictionBytes)
+
+        rig.refusesRemovals = false
+        rig.refusesReadingSnapshots = false
+        rig.run(seconds: 200)
+        expectNewestStateWithoutDamage()
+    }
+
+    @Test func snapshotOfAGrownStoreIsWithheldForThePods() {
+        rig.member.storeBytes = 600_000
+        start(freeBytes: 3_700_000)
+
+        rig.run(seconds: 2000)
+
+        #expect(rig.snapshotCount == 2)
+        #expect(rig.lowestFreeBytes > Self.evictionBytes)
+        #expect(rig.status.facts.isFull)
+        expectNewestStateWithoutDamage()
+    }
+
+    @Test func sleepDoesNotAgeTheLastSnapshot() {
+        rig.start()
+        rig.run(seconds: 610)
+
+        rig.member.seconds += 14 * 3600
+        rig.runRound(.snapshots)
+
+        #expect(rig.status.lastSuccessMilliseconds == 600_000)
+    }
+}
