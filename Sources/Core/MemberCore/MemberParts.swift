@@ -49,6 +49,8 @@ package struct MemberOptions: Sendable {
     package var log = WALOptions()
     /// False for `--unsafe-no-fsync`: entries count as durable once they are written. Votes are still synced.
     package var syncsEntries = true
+    /// See `StateMachine.enforcesNoSpace`.
+    package var enforcesNoSpace = true
     /// The number of entries between two hashes of the state. All members need the same, because they compare hashes.
     package var hashStride = StateHashes.strideDefault
 

@@ -7,7 +7,7 @@ import MartletWire
 extension StateMachine {
     func put(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> ApplyOutcome {
         let request = try decoding { () throws(WireError) in try PutRequestView(decoding: bytes) }
-        if alarms.contains(.noSpace), !SpaceQuota.isCompactionMark(request) { throw .refused(.noSpace) }
+        if refusesGrowth, !SpaceQuota.isCompactionMark(request) { throw .refused(.noSpace) }
 
         defer { closeTally() }
         return try store.write { (transaction) throws(ApplyFailure) -> ApplyOutcome in

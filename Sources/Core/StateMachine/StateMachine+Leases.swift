@@ -7,7 +7,7 @@ import MartletWire
 extension StateMachine {
     func leaseGrant(_ bytes: UnsafeRawBufferPointer, now: UInt64) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try LeaseGrantRequest(decoding: bytes) }
-        if alarms.contains(.noSpace) { throw .refused(.noSpace) }
+        if refusesGrowth { throw .refused(.noSpace) }
 
         let record: LeaseRecord
         do throws(LeaseError) {

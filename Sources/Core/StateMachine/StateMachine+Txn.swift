@@ -57,7 +57,7 @@ extension StateMachine {
             switch operation {
             case .range(let range): try check(range, in: transaction)
             case .put(let put):
-                if alarms.contains(.noSpace), !SpaceQuota.isCompactionMark(put) { throw .refused(.noSpace) }
+                if refusesGrowth, !SpaceQuota.isCompactionMark(put) { throw .refused(.noSpace) }
                 if put.ignoreValue || put.ignoreLease { tally.ranges += 1 }
                 try check(put, in: &transaction)
             case .txn(let nested): try check(nested, in: &transaction, path: &path)

@@ -108,6 +108,9 @@ package final class StateMachine: Sendable {
     package let hashes: StateHashes
     /// Counts the operations that were executed. Any thread.
     package let operations = OperationCounts()
+    /// True if the alarm NOSPACE refuses entries that are in the log already. All members must agree on that. It is
+    /// false only for a volatile store, which has no peers, and where `RenewalRoom` decides what enters the log.
+    private let enforcesNoSpace: Bool
 
     // Only the apply thread uses these variables, which makes the unchecked access safe.
     nonisolated(unsafe) var alarms: AlarmTable
@@ -125,11 +128,14 @@ package final class StateMachine: Sendable {
     /// The cluster's bootstrap ID (`MetaKeys.bootstrap`); 0 while it is unknown. Any thread.
     package let bootstrap: Atomic<UInt64>
 
+    var refusesGrowth: Bool { enforcesNoSpace && alarms.contains(.noSpace) }
+
     /// Restores leases, alarms, members, users and roles from the store.
     ///
     /// - Throws: `StateMachineError` if a stored record cannot be read.
     package init(
-        store: Store, lessor: Lessor, identity: Identity, hashStride: UInt64 = StateHashes.strideDefault
+        store: Store, lessor: Lessor, identity: Identity, hashStride: UInt64 = StateHashes.strideDefault,
+        enforcesNoSpace: Bool = true
     ) throws(StateMachineError) {
         hashes = StateHashes(stride: hashStride)
         // The stored state can be compared with that of other members before anything is applied.
@@ -145,6 +151,7 @@ package final class StateMachine: Sendable {
 
         self.store = store
         self.lessor = lessor
+        self.enforcesNoSpace = enforcesNoSpace
         self.identity = identity
         alarms = AlarmTable(store: store)
         table = try Self.members(in: store)

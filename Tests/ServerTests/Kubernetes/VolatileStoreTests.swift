@@ -3,6 +3,7 @@ import MartletClient
 import MartletEtcdAPI
 import MartletServerProcesses
 import MartletTestSupport
+import MartletTransport
 import NIOCore
 import NIOPosix
 import SwiftProtobuf
@@ -190,7 +191,46 @@ extension ServerTests {
             }
         }
 
-        @Test("its files stay small under many times its quota of writes, which it compacts by itself")
+        @Test("when it is full, it refuses new Leases, but renews and deletes the existing ones")
+        func full() async throws {
+            try await StorePair.run { pair in
+                let value = Data(count: 20_000)
+                let leaked = "/registry/leases/default/"
+                let quota = ["--quota-backend-bytes=1000000"]
+                try await pair.durable.start()
+                try pair.volatile.launch(quota)
+                try await pair.volatile.waitUntilServing()
+
+                for number in 0..<49 { try await pair.client.put(leaked + "\(number)", value) }
+                let refusal = await failure { try await pair.client.put(leaked + "new", value) }
+                #expect(refusal?.code == .resourceExhausted)
+                #expect(try await pair.doctor().contains("NOSPACE"))
+
+                // The API server renews in a transaction, and takes a lease for its own address.
+                var renewal = Etcdserverpb_TxnRequest()
+                renewal.success = [Etcdserverpb_RequestOp()]
+                renewal.success[0].requestPut.key = Data((leaked + "0").utf8)
+                renewal.success[0].requestPut.value = value
+                for _ in 0..<100 { _ = try await pair.client.txn(renewal) }
+                try await Tool.succeed(["--endpoints", pair.socket, "lease", "grant", "600"])
+                let revision = try await pair.client.put("/registry/leases/kube-node-lease/new", "held")
+
+                let growth = await failure { try await pair.client.put(leaked + "0", Data(count: 200_000)) }
+                #expect(growth?.code == .resourceExhausted)
+
+                // The log is applied again with the same results.
+                await pair.volatile.killHard()
+                try pair.volatile.launch(quota)
+                try await eventually("the store is back") {
+                    (try? await pair.client.get(leaked).header.revision) == revision
+                }
+
+                try await Tool.succeed(["--endpoints", pair.socket, "del", "--prefix", leaked])
+                try await eventually("the alarm ends") { (try? await pair.client.put(leaked + "new", value)) != nil }
+            }
+        }
+
+        @Test("its files stay small under many writes, which it compacts by itself")
         func small() async throws {
             try await StorePair.run { pair in
                 try await pair.durable.start()
@@ -200,6 +240,11 @@ extension ServerTests {
                         (try? await pair.client.put("/lease", Data(count: 32_000))) != nil
                     }
                 }
+                try await eventually("the history is compacted") {
+                    let old = await failure { _ = try await pair.client.get("/lease", revision: StorePair.life + 200) }
+                    return old?.message.contains("compacted") == true
+                }
+
                 let used = try await Shell.run(["/usr/bin/du", "-s", "--block-size=1", pair.folder.path("run")]).output
                 #expect(try #require(Int(used.prefix { $0.isNumber })) < 20_000_000)
             }

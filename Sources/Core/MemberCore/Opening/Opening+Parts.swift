@@ -20,7 +20,8 @@ extension Opening {
         let stateMachine: StateMachine
         do {
             stateMachine = try StateMachine(
-                store: store, lessor: lessor, identity: identity, hashStride: options.hashStride)
+                store: store, lessor: lessor, identity: identity, hashStride: options.hashStride,
+                enforcesNoSpace: options.enforcesNoSpace)
         } catch { throw StartError("\(backend.path): \(error)") }
 
         var recovery: MemberParts.Recovery = earlier

@@ -13,9 +13,11 @@ package struct HistorySpace: Sendable {
     var freeBytes: Int
     /// An alarm NOSPACE is active: some member refuses writes.
     var isOutOfSpace: Bool
+    /// The history of a volatile store exceeds `RenewalRoom.historyBytesMax`.
+    var isOverBudget = false
 
     /// True if history should be compacted early: it exceeds half of the free space, or a member is out of space.
-    var isLarge: Bool { isOutOfSpace || historyBytes > freeBytes / 2 }
+    var isLarge: Bool { isOutOfSpace || isOverBudget || historyBytes > freeBytes / 2 }
     /// Writes are refused or soon will be, and compacting history would make room.
     var isLastResort: Bool { historyBytes > usedBytes / 8 && (isOutOfSpace || historyBytes / 8 > freeBytes) }
     /// History takes more space than is free, and enough of the store to be worth a compaction.
@@ -162,6 +164,11 @@ package struct AutoCompactor {
         if expendable - compacted > kept / 8, sinceLast >= Self.earlyInterval {
             lastEarly = now
             return compact(to: expendable, .largeHistory)
+        }
+
+        if space.isOverBudget, sinceLast >= Self.lastResortInterval {
+            lastEarly = now
+            return compact(to: max(expendable, middleOfHistory(space)), .largeHistory)
         }
 
         guard space.isLastResort, sinceLast >= Self.lastResortInterval else { return nil }

@@ -55,9 +55,11 @@ extension ReplicaTurn {
         // The leader learns that another member's disk is full only through that member's alarm.
         let isDiskFull = view.isDiskFull || alarms.contains { $0.kind == .diskFull }
 
-        let space = HistorySpace(
+        var space = HistorySpace(
             numbers, quota: options.quota, diskCapacityBytes: isDiskFull ? 0 : view.diskCapacityBytes,
             isOutOfSpace: isDiskFull || isQuotaFull)
+        if options.limitsHistory { space.isOverBudget = space.historyBytes > RenewalRoom.historyBytesMax(space) }
+
         let compactsForAPIServer = autoCompactor.isOff && space.isCrowding && stateMachine.store.hasAPIServer
         let due = compactsForAPIServer ? autoCompactor.giveWay(now: now, space) : autoCompactor.due(now: now, space)
         guard let compaction = due else { return }

@@ -21,6 +21,8 @@ package struct ReplicaTurn {
         package var tickNanoseconds: UInt64 = 100_000_000
         package var electionNanoseconds: UInt64 = 1_000_000_000
         package var quota = SpaceQuota(bytes: -1)
+        /// True for a volatile store, whose history takes memory.
+        package var limitsHistory = false
         package var autoCompaction = AutoCompactor.Policy.off
         /// The first ID for requests that the member makes itself.
         package var firstRequestID: UInt64 = 1

@@ -89,8 +89,10 @@ package struct VolatileUse: Equatable, Sendable {
         return Finding(
             .critical, .volatileStoreFails,
             "The volatile store of the Leases reports: \(errors.joined(separator: "; ")).",
-            why: "Leases cannot be renewed, so nodes count as down and controllers stop.",
-            remedy: "For NOSPACE, delete unused Leases, or raise its --quota-backend-bytes. Its log has the details:",
+            why: "With NOSPACE, existing Leases are still renewed, but a controller that needs a new one cannot start. "
+                + "With other errors, nodes count as down and controllers stop.",
+            remedy: "For NOSPACE, delete unused Leases, or move all to disk with martletctl setup --leases disk. Its "
+                + "log has the details:",
             command: "journalctl -u martlet-volatile -n 100")
     }
 

@@ -1,4 +1,5 @@
 import MartletMVCC
+import MartletMemberCore
 import MartletPrimitives
 import MartletStateMachine
 import MartletTransport
@@ -197,7 +198,7 @@ final class KVService {
     func put(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         do throws(RequestError) {
             let request = try RequestChecks.put(message)
-            guard admission.admits(call, growth: SpaceQuota.cost(request)) else { return }
+            guard admission.admits(call, growth: SpaceQuota.cost(request), need: { $0.need(request) }) else { return }
             requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.put, body: message)
         } catch {
             call.fail(RPCStatus(error))
@@ -227,7 +228,7 @@ final class KVService {
                 }
             }
 
-            guard admission.admits(call, growth: SpaceQuota.cost(request)) else { return }
+            guard admission.admits(call, growth: SpaceQuota.cost(request), need: { $0.need(request) }) else { return }
             requests.propose(call, fieldNumber: InternalRaftRequest.FieldNumber.txn, body: message)
         } catch {
             call.fail(RPCStatus(error))

@@ -32,7 +32,8 @@ final class LeaseService {
     func grant(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         do throws(RequestError) {
             guard var request = try? LeaseGrantRequest(decoding: message) else { throw .malformed }
-            guard admission.admits(call, growth: SpaceQuota.leaseCostBytes) else { return }
+            // The API server takes a new lease, of a few seconds, for each renewal of its address.
+            guard admission.admits(call, growth: SpaceQuota.leaseCostBytes, need: { _ in .history }) else { return }
 
             if request.id == 0 {
                 // Every member must grant the same lease, so its ID is chosen before the request goes into the log.

@@ -11,6 +11,8 @@ final class WriteAdmission {
     private let requests: LoopRequests
     private let member: MemberID
     private let quota: SpaceQuota
+    /// Nil unless this is a volatile store.
+    private let renewals: RenewalRoom?
     private let status: MemberStatus
     private let refusals: Counter
     private let logger: Logger
@@ -18,12 +20,13 @@ final class WriteAdmission {
 
     /// - Parameter refusals: counts refused writes.
     init(
-        requests: LoopRequests, member: MemberID, quota: SpaceQuota, status: MemberStatus, refusals: Counter,
-        logger: Logger
+        requests: LoopRequests, member: MemberID, quota: SpaceQuota, renewals: RenewalRoom?, status: MemberStatus,
+        refusals: Counter, logger: Logger
     ) {
         self.requests = requests
         self.member = member
         self.quota = quota
+        self.renewals = renewals
         self.status = status
         self.refusals = refusals
         self.logger = logger
@@ -31,9 +34,18 @@ final class WriteAdmission {
 
     /// Returns whether a request that grows the store by `growth` bytes may go into the log. If not, its call is
     /// refused, either at once or after the alarm NOSPACE has been raised.
-    func admits(_ call: RPCCall, growth: Int) -> Bool {
+    ///
+    /// - Parameter need: Classifies the request. It is called only for a full volatile store.
+    func admits(_ call: RPCCall, growth: Int, need: (RenewalRoom) -> RenewalRoom.Need) -> Bool {
         let liveBytes = status.applied.countedBytes.load(ordering: .relaxed)
         let isFull = status.applied.noSpaceAlarm.load(ordering: .relaxed) || status.disks.isFull
+
+        if let renewals, isFull || quota.isExceeded(liveBytes: liveBytes, growth: growth) {
+            let hasLogRoom = !status.disks.isLogFull.load(ordering: .relaxed)
+            if hasLogRoom, renewals.admits(need(renewals), growth: growth, isDiskFull: status.disks.isFull) {
+                return true
+            }
+        }
 
         switch admission.judge(call, growth: growth, liveBytes: liveBytes, quota: quota, isFull: isFull) {
         case .admitted: return true

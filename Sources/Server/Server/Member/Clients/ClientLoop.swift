@@ -123,9 +123,12 @@ struct LoopServices {
         let authorization = parts.authorization
         let requests = parts.requests
 
+        let quota = SpaceQuota(bytes: configuration.quotaBytes)
+        let renewals = configuration.volatile.durableURL.map { _ in RenewalRoom(store: stateMachine.store, quota: quota)
+        }
         let admission = WriteAdmission(
             requests: requests, member: stateMachine.identity.memberID,
-            quota: SpaceQuota(bytes: configuration.quotaBytes), status: context.status,
+            quota: quota, renewals: renewals, status: context.status,
             refusals: metrics.proposalsFailed, logger: logger)
         let transactions = ReadOnlyTransactions(
             stateMachine: stateMachine, authorization: authorization, applied: applied, headers: headers,

@@ -56,6 +56,7 @@ final class ReplicaThread {
         options.tickNanoseconds = UInt64(configuration.heartbeatMilliseconds) * 1_000_000
         options.electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
         options.quota = SpaceQuota(bytes: configuration.quotaBytes)
+        options.limitsHistory = configuration.volatile.limitsHistory
         options.autoCompaction = context.flags.autoCompaction.policy
         // These request IDs differ from those of all event loops and of `AlarmProposals`.
         options.firstRequestID = RequestID.make(

@@ -20,6 +20,7 @@ extension ServerConfiguration {
         options.advancesFirstElection = initialElectionTickAdvance
         options.log = logOptions
         options.syncsEntries = !unsafeNoFsync
+        options.enforcesNoSpace = volatile.durableURL == nil
 
         options.store.hashesCompactions = true
         if FileAccessCheck.isStrict {

@@ -1,3 +1,5 @@
+import Glibc
+import MartletIOInterfaces
 import MartletTransport
 
 /// The settings of a volatile store: an ordinary member whose files are on a file system in memory. It holds only data
@@ -7,6 +9,8 @@ struct VolatileSettings: Sendable {
     var durableURL: ServerURL?
     /// The file on a disk that remembers which revisions were handed out.
     var revisionFile = ""
+    /// True unless the operator has chosen how much history is kept.
+    var limitsHistory = false
 
     static let flags: [Flag] = [
         .custom(
@@ -28,8 +32,27 @@ struct VolatileSettings: Sendable {
 }
 
 extension ServerConfiguration {
-    /// With the log and the process, this quota keeps a volatile store below 30 MB. It holds thousands of Leases.
-    private static let volatileQuotaBytes: Int64 = 4 << 20
+    /// The upper limit holds 50,000 Leases of 900 bytes. Memory is taken only for the Leases that exist.
+    private static let volatileQuotaLimits: ClosedRange<Int64> = (4 << 20)...(48 << 20)
+    /// systemd refuses to reload its units if less than this is free in `/run`.
+    private static let sparedRunBytes: Int64 = 16 << 20
+
+    /// A third of the file system. The rest is for renewals beyond the quota, for partly used pages, and for the files
+    /// of other programs.
+    private var volatileQuotaBytes: Int64 {
+        let limits = Self.volatileQuotaLimits
+        var disk = statvfs()
+        var path = dataDirectory
+        while statvfs(path, &disk) != 0 {
+            guard parentDirectory(of: path) != path else { return limits.lowerBound }
+            path = parentDirectory(of: path)
+        }
+
+        // A tmpfs without a limit reports no size.
+        guard disk.f_blocks > 0 else { return limits.upperBound }
+        let diskBytes = Int64(Int32(clamping: disk.f_blocks)) * Int64(disk.f_frsize)
+        return min(limits.upperBound, max(limits.lowerBound, (diskBytes - Self.sparedRunBytes) / 3))
+    }
 
     /// Fills in the settings of a volatile store, and refuses those that would let another machine reach it.
     ///
@@ -64,10 +87,11 @@ extension ServerConfiguration {
         // If --data-dir names a durable member's directory by mistake, that member's data stays untouched.
         dataDirectory += "/volatile"
 
-        if !given.contains("quota-backend-bytes") { quotaBytes = Self.volatileQuotaBytes }
+        if !given.contains("quota-backend-bytes") { quotaBytes = volatileQuotaBytes }
         if !given.contains("auto-compaction-retention") {
             autoCompactionMode = .periodic
             autoCompactionRetention = "5m"
+            volatile.limitsHistory = true
         }
     }
 }
