@@ -96,6 +96,7 @@ let package = Package(
         // The core: no I/O of its own, no clock, no threads.
         core("MartletPrimitives", ["CMartletPlatform"]),
         core("MartletVersioning", []),
+        core("MartletKubernetesFields", []),
         core("MartletIOInterfaces", ["CMartletPlatform", "MartletPrimitives"]),
         core("MartletWire", ["MartletPrimitives"]),
         core("MartletRaftCore", ["MartletPrimitives"]),
@@ -209,8 +210,8 @@ let package = Package(
         library(
             "MartletConsole",
             [
-                "CMartletConsolePage", "MartletDiagnosis", "MartletMVCC", "MartletPrimitives", "MartletTransport",
-                "MartletTransportSecurity", collections, nio,
+                "CMartletConsolePage", "MartletDiagnosis", "MartletKubernetesFields", "MartletMVCC",
+                "MartletPrimitives", "MartletTransport", "MartletTransportSecurity", collections, nio,
             ],
             in: "Sources/Server"),
         library(
@@ -230,8 +231,8 @@ let package = Package(
         library(
             "RemoteStore",
             [
-                "MartletClient", "MartletEtcdAPI", "MartletPrimitives", "MartletTransport", "MartletTransportSecurity",
-                "MartletYAML", nio, posix, protobuf,
+                "MartletClient", "MartletEtcdAPI", "MartletKubernetesFields", "MartletPrimitives", "MartletTransport",
+                "MartletTransportSecurity", "MartletYAML", nio, posix, protobuf,
             ],
             in: "Sources/Libraries"),
         library(
@@ -527,7 +528,10 @@ if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
         executable(
             "martlet-fuzz",
-            ["MartletCodecFuzzing", "MartletFileFuzzing", "MartletTransport", "MartletWire", embedded, nio]))
+            [
+                "MartletCodecFuzzing", "MartletFileFuzzing", "MartletTransport", "MartletWire", "RemoteStore", embedded,
+                nio,
+            ]))
 }
 
 // These targets only plan and print, and optimising them would take a sixth of the release build. Loops over keys,

@@ -165,6 +165,8 @@ class Browser(Case):
             ("a&key=b#c?d+e %41", stored("v1", markup, {1: {1: markup, 11: {1: markup, 2: markup}}}), markup),
             ("\u202e\0\n", "a\u202eb", r"a\u{202e}b"),
             ("__proto__", stored("v1", "constructor", nested), "#9:"),
+            ("role", stored("rbac.authorization.k8s.io/v1", "Role", {2: {1: "get"}}), "- verbs:"),
+            ("service", stored("v1", "Service", {2: {1: {4: {1: 1, 3: "http"}}}}), "targetPort: http"),
             ("cut", b"k8s\0\x0a\xff\xff\xff\xff\x0f", "6b 38 73 00"),
             ("number", '{"id":9007199254740993}', '"id": 9007199254740993'),
         ]

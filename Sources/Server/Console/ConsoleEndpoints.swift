@@ -10,6 +10,7 @@
 
 import CMartletConsolePage
 package import MartletDiagnosis
+import MartletKubernetesFields
 package import MartletMVCC
 import MartletPrimitives
 package import MartletTransport
@@ -90,6 +91,11 @@ package final class ConsoleEndpoints: HTTPResponder {
     private func file(_ path: String) throws(ConsoleError) -> HTTPResponse {
         // The page's links are relative, so that it works behind a proxy.
         if path.isEmpty { return HTTPResponse(status: 302, headers: [("location", "console/")]) }
+
+        if path == "/kubernetes-fields.js", let type = Self.contentTypes[".js"] {
+            let module = ByteBuffer(string: "export default `\(KubernetesFields.table)`;\n")
+            return HTTPResponse(status: 200, headers: [("content-type", type)], body: module)
+        }
 
         let name = path == "/" ? "index.html" : String(path.dropFirst())
         var count = 0

@@ -1,5 +1,5 @@
 // Turns a stored value into lines: Kubernetes' protobuf, JSON, text, or else hexadecimal.
-import {messageFields} from "./kubernetes.js";
+import {messageFields, UNKNOWN_KIND} from "./kubernetes.js";
 
 const DEPTH_MAX = 32;
 const hex = bytes => Array.from(bytes, byte => byte.toString(16).padStart(2, "0")).join(" ");
@@ -85,30 +85,41 @@ const at = (bytes, ...path) =>
 /** The envelope has the API version and the kind in field 1, and the object in field 2. */
 function kubernetesObject(envelope) {
     const [version, kind, name] = [[1, 1], [1, 2], [2, 1, 1]].map(path => asText(at(envelope, ...path)));
-    // Other API groups reuse the names of kinds, with other field numbers.
-    const isKnown = ["v1", "apps/v1", "coordination.k8s.io/v1"].includes(version) && messageFields(kind);
-    const lines = messageLines(at(envelope, 2), isKnown ? kind : "Object", 0);
+    const lines = messageLines(at(envelope, 2), [`${version}.${kind}`, UNKNOWN_KIND].find(messageFields), 0);
     return {format: "protobuf", title: `${kind} ${name}`, lines: [`apiVersion: ${version}`, `kind: ${kind}`, ...lines]};
 }
 
 function messageLines(bytes, messageType, depth) {
     if (depth > DEPTH_MAX) throw new RangeError("nested too deeply");
     return [...fields(bytes)].flatMap(([number, values]) => {
-        const {name = `#${number}`, type, form} = messageFields(messageType)?.get(number) ?? {};
+        const field = messageFields(messageType).get(number);
+        // The value of an unknown field may be secret.
+        if (!field) return [`#${number}: (unknown field)`];
+
+        const {name, type, form, omitsZero} = field;
         const show = value => shown(value, type, depth + 1);
+        if (name === "") return values.flatMap(show);
         if (form === "{}") return entry(name, values.flatMap(pair => entry(scalar(at(pair, 1)), show(at(pair, 2)))));
         if (form === "[]" || values.length > 1) {
-            const item = value => [show(value)].flat().map((line, index) => (index ? "  " : "- ") + line);
+            const item = value => itemLines(show(value)).map((line, index) => (index ? "  " : "- ") + line);
             return entry(name, values.flatMap(item));
         }
-        // Kubernetes also encodes unset strings and messages. They are empty, and are not shown.
-        return values[0].length === 0 ? [] : entry(name, show(values[0]));
+        // Kubernetes also encodes the fields that are not set, unless they are pointers.
+        const isUnset = form === "" && values[0].length === 0 || omitsZero && values[0] === 0n;
+        if (isUnset) return [];
+        return entry(name, show(values[0]));
     });
+}
+
+/** An empty element can mean a lot, such as a rule of a NetworkPolicy that allows everything. */
+function itemLines(value) {
+    if (Array.isArray(value) && value.length === 0) return ["{}"];
+    return [value].flat();
 }
 
 function entry(name, value) {
     if (!Array.isArray(value)) return [`${name}: ${value}`];
-    return value.length ? [`${name}:`, ...value.map(line => `  ${line}`)] : [];
+    return value.length ? [`${name}:`, ...value.map(line => `  ${line}`)] : [`${name}: {}`];
 }
 
 const scalar = bytes => asText(bytes) ?? hex(bytes);
@@ -116,14 +127,16 @@ const scalar = bytes => asText(bytes) ?? hex(bytes);
 /** Returns a text, or the lines of a message or a long text. */
 function shown(value, type, depth) {
     if (typeof value === "bigint") return type === "bool" ? String(value !== 0n) : String(value);
-    if (type === "wrapped") return scalar(at(value, 1));
-    if (type === "time") {
+    if (type === "quantity" || type === "json") return scalar(at(value, 1));
+    if (type === "strings") return (fields(value).get(1) ?? []).map(text => `- ${scalar(text)}`);
+    if (type === "intorstring" && at(value, 1) === 1n) return scalar(at(value, 3));
+    if (type === "intorstring") return String(Number(at(value, 2)));
+    if (type === "time" || type === "microtime") {
         return new Date(Number(at(value, 1)) * 1e3 + Number(at(value, 2)) / 1e6).toISOString().replace(".000", "");
     }
     if (messageFields(type)) return messageLines(value, type, depth);
-    // An unknown field can be a text or a message. The tag of a message's first field looks like a newline.
+
     const text = asText(value);
-    const message = type !== "text" && (text === undefined || text.startsWith("\n"))
-        && attempt(() => messageLines(value, undefined, depth));
-    return message || (text?.includes("\n") ? text.split("\n") : text ?? dump(value));
+    if (text?.includes("\n")) return text.split("\n");
+    return text ?? dump(value);
 }
