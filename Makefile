@@ -344,6 +344,11 @@ profile: shipped
 	@./scripts/dependencies linux-perf curl iproute2
 	./benchmarks/profile $(RELEASE) .build/bench
 
+.PHONY: bench-changes
+bench-changes: build
+	@./scripts/dependencies python3 age time
+	./benchmarks/bench-changes $(RELEASE)
+
 .PHONY: bench-backup
 bench-backup: shipped
 	@./scripts/dependencies python3 age

@@ -66,6 +66,8 @@ import Testing
         #expect(try line("undelete ns shop --to-time t").contains("--from s3://b/p"))
         #expect(try !line("undelete ns shop --to-time t --endpoints e").contains("--from"))
         #expect(try line("deleted").contains("--backups s3://b/p") && !form("deleted").variables.isEmpty)
+        #expect(try line("changes --since 2h").contains("--backups s3://b/p"))
+        #expect(try line("resource history cm a --since 2h").contains("--backups s3://b/p"))
         #expect(try !line("deleted --from f").contains("s3://") && !line("deleted --endpoints e").contains("s3://"))
         #expect(try line("resource history cm a").contains("--backups s3://b/p"))
         #expect(try !line("snapshot restore").contains("s3://"))

@@ -6,6 +6,7 @@ import os
 import ssl
 import subprocess
 import threading
+from pathlib import Path
 from typing import Any
 
 from members import PROGRAMS, ROOT, Case, Member, encoded
@@ -54,17 +55,20 @@ class Plane(Case):
             "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
             "resources": [{"resources": ["secrets"], "providers": [provider]}]}))
         self.start_api_server(store, f"--encryption-provider-config={self.folder}/encryption")
-        tls, accounts = self.folder / "tls", self.folder / "accounts.key"
         # The garbage collector looks for new definitions only every 30 s, so this one is there before it starts.
         self.call("POST", DEFINITIONS, {"metadata": {"name": "widgets.example.com"}, "spec": {
             "group": "example.com", "scope": "Namespaced", "names": {"plural": "widgets", "kind": "Widget"},
             "versions": [{"name": "v1", "served": True, "storage": True,
                           "schema": {"openAPIV3Schema": {"type": "object"}}}]}})
         eventually(self.call, "GET", WIDGETS)
+        self.start_controllers()
+
+    def start_controllers(self, *flags: str) -> None:
+        tls, accounts = self.folder / "tls", self.folder / "accounts.key"
         self.run_program(
             "kube-controller-manager", f"--kubeconfig={self.folder}/kubeconfig", "--secure-port=0",
             "--leader-elect=false", f"--service-account-private-key-file={accounts}", f"--root-ca-file={tls}/ca.crt",
-            f"--flex-volume-plugin-dir={self.folder}/volumes", "--pvclaimbinder-sync-period=1s")
+            f"--flex-volume-plugin-dir={self.folder}/volumes", "--pvclaimbinder-sync-period=1s", *flags)
 
     def send(self, method: str, path: str, body: Object | None = None) -> http.client.HTTPConnection:
         connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls, timeout=PATIENCE_SECONDS)
@@ -119,6 +123,18 @@ class Plane(Case):
 
     def revision(self, store: Member) -> int:
         return int(store.json("/v3/kv/range", {"key": encoded("none")})["header"]["revision"])
+
+    def await_backup(self, store: Member, place: Path) -> None:
+        revision = self.revision(store)
+        until(lambda: any(span["toRevision"] >= revision
+                          for span in json.loads(store.ctl("backup", "list", place, "-w", "json").stdout)))
+
+    def start_with_encrypted_backups(self, place: Path, key: Path) -> Member:
+        subprocess.run(["age-keygen", "-o", key], check=True, stderr=subprocess.DEVNULL)
+        recipient = subprocess.check_output(["age-keygen", "-y", key], text=True).strip()
+        store: Member = self.start(1, f"--backup-to={place}", "--backup-changes-interval=500ms",
+                                   f"--backup-recipient={recipient}")[0]
+        return store
 
     def shell(self, store: Member, line: str, status: int = 0) -> str:
         """Runs a line as a user does who has copied it. Returns all that it prints."""

@@ -3,9 +3,7 @@
 MARTLET_UNDELETE_OBJECTS is the number of objects in the namespace. The test on etcd runs with MARTLET_SOAK=1.
 """
 import base64
-import json
 import os
-import subprocess
 import time
 import unittest
 from collections.abc import Callable
@@ -124,17 +122,9 @@ class ControlPlane(Plane):
 
     def test_from_encrypted_backups(self) -> None:
         key, place = self.folder / "key", self.folder / "place"
-        subprocess.run(["age-keygen", "-o", key], check=True, stderr=subprocess.DEVNULL)
-        recipient = subprocess.check_output(["age-keygen", "-y", key], text=True).strip()
-        [store] = self.start(1, f"--backup-to={place}", "--backup-changes-interval=500ms",
-                             f"--backup-recipient={recipient}")
-
-        def await_backup() -> None:
-            revision = self.revision(store)
-            until(lambda: any(span["toRevision"] >= revision
-                              for span in json.loads(store.ctl("backup", "list", place, "-w", "json").stdout)))
-
-        self.check(store, [f"--from={place}", f"--identity={key}"], lambda: None, await_backup, has_times=True)
+        store = self.start_with_encrypted_backups(place, key)
+        self.check(store, [f"--from={place}", f"--identity={key}"], lambda: None,
+                   lambda: self.await_backup(store, place), has_times=True)
 
     @unittest.skipUnless(os.environ.get("MARTLET_SOAK") == "1", "runs in `make soak` only")
     def test_with_etcd_as_source_and_target(self) -> None:

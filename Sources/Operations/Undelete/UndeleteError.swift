@@ -5,6 +5,9 @@ package struct UndeleteError: Error, Equatable, CustomStringConvertible {
 
     package var description: String { message }
 
+    static let foreignBackups = failure(
+        "they do not match this store. --history chooses another history, and --from shows them on their own")
+
     static func failure(_ message: String) -> UndeleteError { UndeleteError(message: message) }
 }
 

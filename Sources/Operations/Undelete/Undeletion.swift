@@ -58,22 +58,30 @@ package struct Undeletion {
     ///   - seconds: The earliest time of a deletion, as far as the source has times; nil for any.
     ///   - hasWarned: True if an earlier call has named the volumes that are in danger.
     package func deletions(since seconds: Int?, hasWarned: Bool = false) async throws -> [Deletion] {
-        if !hasWarned { _ = try await warnOfVolumes() }
+        do {
+            if !hasWarned { _ = try await warnOfVolumes() }
+        } catch let error as ClientError where error.isTemporary && !source.isStore {
+            target.progress.warn("the store does not respond (\(error)), so the list ends where \(source.title) does")
+            var saved: [Bytes: Int64] = [:]
+            let end = try await forEachRecord(withPrefix: registry.root) { saved[$0.key] = $0.createRevision }
+            return try await deletions(since: seconds, live: saved, at: end)
+        }
 
         let keys = try await target.keys(withPrefix: Bytes(utf8: registry.root))
-        let log = try await source.read(
-            target, through: keys.revision,
-            reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: keys.created)) }
-        ).reader.log
-
-        var deletions = DeletionList(log, live: keys.created).all.filter { deletion in
-            guard let seconds, let own = deletion.seconds else { return true }
-            return !Timeline.isKnown(own, toBeBefore: seconds)
-        }
+        var deletions = try await deletions(since: seconds, live: keys.created, at: keys.revision)
 
         let live = try await target.read(Set(deletions.flatMap(\.presentKeys)).sorted())
         for index in deletions.indices { deletions[index].compare(with: live) }
-        return deletions.reversed()
+        return deletions
+    }
+
+    private func deletions(since seconds: Int?, live: [Bytes: Int64], at revision: Int64) async throws -> [Deletion] {
+        let log = try await source.read(
+            target, through: revision,
+            reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: live)) }
+        ).reader.log
+
+        return DeletionList(log, live: live).all.reversed().filter { !isKnown($0.seconds ?? 0, toBeBefore: seconds) }
     }
 
     /// Finds a kind that the target does not define, by its definition or its objects in the source.
@@ -81,14 +89,17 @@ package struct Undeletion {
     /// - Parameters:
     ///   - guess: The resource that the user's word spells out, if it does.
     ///   - match: Returns the resource of a definition, if that is the wanted one.
-    package func resource(guess: Resource?, match: @escaping (_ definition: [UInt8]) -> Resource?) async throws
-        -> Resource?
-    {
+    ///   - asksTarget: False to read only backups or a snapshot.
+    package func resource(
+        guess: Resource?, asksTarget: Bool, match: @escaping (_ definition: [UInt8]) -> Resource?
+    ) async throws -> Resource? {
         var reader = KindReader(registry: registry, guess: guess, match: match)
-        let revision = try await target.forEachKey(withPrefix: reader.prefixes[reader.prefixes.count - 1], at: 0) {
-            record in
-            reader.add(record)
-            return false
+        var revision = Int64.max
+        if asksTarget {
+            revision = try await target.forEachKey(withPrefix: reader.prefixes[reader.prefixes.count - 1], at: 0) {
+                reader.add($0)
+                return false
+            }
         }
         if let found = reader.found { return found }
 

@@ -20,9 +20,10 @@ _ = runFuzzer(&count, &arguments) { bytes, count in
     // The first byte selects the fuzz target, and the remaining bytes are its input.
     guard let choice = input.first else { return 0 }
     let rest = UnsafeRawBufferPointer(rebasing: input.dropFirst())
-    switch choice % 4 {
+    switch choice % 5 {
     case 0: fuzzHotCodecs(rest)
     case 1: fuzzConnection(rest)
+    case 2: fuzzObject(Array(rest))
     default: fuzzFiles(rest)
     }
     return 0

@@ -27,6 +27,7 @@ extension Martletctl {
             subcommands: [
                 BackupCommand.self,
                 SnapshotCommand.self,
+                ChangesCommand.self,
                 DeletedCommand.self,
                 UndeleteCommand.self,
                 RevertCommand.self,

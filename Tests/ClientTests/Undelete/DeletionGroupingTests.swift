@@ -23,6 +23,7 @@ import Testing
             created[key] = value == nil ? nil : created[key] ?? revision
             var record = KeyRecord(key: key, value: value, revision: revision, createRevision: created[key] ?? 0)
             record.seconds = hasTimes ? seconds : nil
+            record.isChange = true
             records.append(record)
         }
 
@@ -67,6 +68,7 @@ import Testing
                 for record in records where record.revision <= part.lowerBound { state[record.key] = record }
                 for var record in state.values.sorted(by: { $0.key < $1.key }) where record.value != nil {
                     record.seconds = nil
+                    record.isChange = false
                     log.add(record)
                 }
                 for record in records where record.revision > part.lowerBound && record.revision <= part.upperBound {
@@ -142,6 +144,44 @@ import Testing
         #expect(history.summaries == [])
         history.delete("persistentvolumeclaims/shop/data")
         #expect(history.summaries == ["persistentvolumeclaim shop/data"])
+    }
+
+    @Test("routine deletions are forgotten, but not those that have a cause or may still be one")
+    mutating func forgetting() {
+        history.put("namespaces/edge", "deployments/shop/web")
+        history.put("replicasets/shop/web-1", metadata: Self.owner("deployments/shop/web"))
+        history.put("example.com/orders/edge/a", "example.com/orders/shop/a", metadata: Self.owner("operator"))
+        history.put("secrets/shop/of-order", metadata: Self.owner("example.com/orders/shop/a"))
+        history.terminate("namespaces/edge")
+        history.delete("example.com/orders/edge/a", "example.com/orders/shop/a")
+        history.wait(30)
+        history.delete("deployments/shop/web", "replicasets/shop/web-1")
+
+        for number in 0..<4200 {
+            history.put("example.com/reports/shop/\(number)", metadata: Self.owner("pod", kind: "Pod"))
+            history.delete("example.com/reports/shop/\(number)")
+        }
+        history.delete("secrets/shop/of-order", "namespaces/edge")
+
+        var log = DeletionLog(Samples.registry, live: history.created)
+        for record in history.records { log.add(record) }
+        #expect(log.endings.count < 2500)
+
+        log.endPart(1...history.revision)
+        #expect(log.endings.count == 4)
+        #expect(
+            DeletionList(log, live: history.created).all.map { $0.keys.map(Samples.path) } == [
+                ["example.com/orders/edge/a", "namespaces/edge"], ["deployments/shop/web", "replicasets/shop/web-1"],
+            ])
+
+        // The search under a prefix still counts the deletions that it has condensed.
+        var search = DeletionSearch(Samples.scope("example.com/reports/"), limit: nil, live: history.created)
+        for record in history.records where record.key.description.contains("/reports/") { search.add(record) }
+        search.endPart(1...history.revision)
+        let choice = try? search.choice()
+        #expect(choice?.revision == history.revision - 3)
+        #expect(choice?.earlierCount == 4199)
+        #expect(choice?.earlierRevision == history.revision - 5)
     }
 
     @Test("`helm uninstall` begins with its mark, and takes nothing from before or after", arguments: [true, false])

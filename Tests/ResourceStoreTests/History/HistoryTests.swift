@@ -36,7 +36,7 @@ extension ResourceStoreTests {
             }
         }
 
-        @Test("protobuf shows its metadata, and a manager only for the write that it made")
+        @Test("protobuf of an unknown kind shows its metadata, and a manager only for the write that it made")
         func protobuf() {
             func field(_ tag: [UInt8], _ content: some Collection<UInt8>) -> [UInt8] {
                 tag + [UInt8(content.count)] + content
@@ -58,7 +58,8 @@ extension ResourceStoreTests {
             #expect(history.versions.map(\.manager) == ["helm", "kubectl", nil])
             #expect(history.versions.map(\.seconds) == [10, 20, nil])
             #expect(history.changes(at: 0).contains("+  name: db\n"))
-            #expect(history.changes(at: 1).hasSuffix("+# other fields, in protobuf: 5 bytes, after\n"))
+            #expect(history.changes(at: 1).contains("+# other fields (the kind "))
+            #expect(history.changes(at: 1).hasSuffix("): 5 bytes, after\n"))
         }
 
         @Test("a Secret's metadata is shown, except for compressed copies and misplaced values")

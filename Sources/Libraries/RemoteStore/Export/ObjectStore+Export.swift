@@ -1,11 +1,14 @@
 /// Chooses the objects of an export. The default is all objects, as they are now.
 public struct ExportOptions: Sendable {
-    /// Only the objects in this namespace, and no cluster-scoped ones.
+    /// Only the objects in this namespace, and its Namespace if an API server stored that as protobuf.
     public var namespace: String?
     /// Only the objects that had these labels at the exported revision.
     public var selector: LabelSelector?
     /// The revision of the state to export; nil for the newest.
     public var resourceVersion: ResourceVersion?
+    /// True to export also those protobuf objects that a cluster creates by itself, such as Events and the Pods of a
+    /// Deployment.
+    public var includesGenerated = false
 
     public init(namespace: String? = nil, selector: LabelSelector? = nil, resourceVersion: ResourceVersion? = nil) {
         self.namespace = namespace
@@ -22,13 +25,17 @@ public struct ExportReport: Sendable {
     public let objectCount: Int
     /// What could go wrong in an apply of the files, such as a file that it would refuse. One line each.
     public let warnings: [String]
+    /// The number of files that contain Secrets.
+    public let secretCount: Int
+    /// The number of objects of each resource that were left out because a cluster creates them by itself.
+    public let omittedCounts: [String: Int]
 }
 
-/// An export has left out objects that it cannot decode, and has written all others.
+/// An export has left out objects or fields that it cannot decode, and has written all others.
 public struct IncompleteExport: Error, Sendable, CustomStringConvertible {
     /// What was written.
     public let report: ExportReport
-    /// The key and the reason for each object that was left out.
+    /// The key and the reason for each object that was left out, or that lacks fields.
     public let failures: [ObjectStoreError]
 
     /// One line for each object that was left out.
@@ -41,7 +48,8 @@ extension ObjectStore {
     /// Writes each object as a manifest into a new or empty directory, as `martletctl resource export` does.
     ///
     /// The files are named `NAMESPACE/RESOURCE/NAME.yaml`. They lack the status and the metadata that a store assigns.
-    /// Files that contain Secrets are readable only by their owner.
+    /// Files that contain Secrets are readable only by their owner. Objects that an API server stored as protobuf
+    /// also lose their owners and their allocated addresses, so that another cluster accepts them.
     ///
     /// - Throws: ``IncompleteExport`` if some objects cannot be decoded. ``ObjectStoreError`` if the store fails, with
     ///   `expired` for a compacted revision, and with `invalid` if the directory is not empty or cannot be written.

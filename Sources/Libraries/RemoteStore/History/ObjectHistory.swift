@@ -116,7 +116,7 @@ public struct ObjectHistory: Sendable {
 
     /// A unified diff between the object's states at two revisions; empty if they do not differ.
     ///
-    /// Secrets have sizes instead of values. Of an API server's protobuf, only the metadata is shown.
+    /// Secrets have sizes instead of values.
     public func difference(from old: ResourceVersion, to new: ResourceVersion, showsSecrets: Bool = false)
         throws(ObjectStoreError) -> String
     {

@@ -23,7 +23,7 @@ package struct VersionDiff {
         return hunks.isEmpty ? "" : "--- revision \(oldRevision)\n+++ revision \(newRevision)\n" + hunks
     }
 
-    func hunks(from old: [UInt8]?, to new: [UInt8]?) -> String {
+    package func hunks(from old: [UInt8]?, to new: [UInt8]?) -> String {
         let before = old.map(Self.content) ?? Content()
         let after = new.map(Self.content) ?? Content()
         let isSecret = [before, after].compactMap(\.object).contains { SecretMask.applies(to: $0, in: resource) }
@@ -51,18 +51,28 @@ package struct VersionDiff {
         let form = StoredForm(bytes)
         guard form == .plain else { return Content(opaque: (bytes, form.description)) }
 
-        if ObjectHeader.isProtobuf(bytes), let header = ObjectHeader(bytes) {
-            return content(of: ProtobufMessage(bytes: bytes[4...])[2], header: header)
+        let decoded: DecodedObject
+        do throws(ObjectStoreError) {
+            decoded = try DecodedObject(bytes)
+        } catch {
+            // The message of a text's parser could quote a Secret.
+            guard ObjectHeader.isProtobuf(bytes) else { return Content(opaque: (bytes, "not an object")) }
+            guard let header = ObjectHeader(bytes) else { return Content(opaque: (bytes, error.message)) }
+            return content(of: ProtobufMessage(bytes: bytes[4...])[2], header: header, problem: error.message)
         }
-        guard let fields = try? ObjectFormat.parse(bytes) else { return Content(opaque: (bytes, "not an object")) }
 
-        var object = LastApplied.removed(from: Unstructured(fields: fields))
+        var object = LastApplied.removed(from: decoded.object)
         for field in omittedMetadata { object["metadata"]?[field] = .none }
-        return Content(object: object)
+
+        let unknown = decoded.unknownFields
+        guard !unknown.isEmpty else { return Content(object: object) }
+        return Content(object: object, opaque: (unknown.flatMap(\.bytes), DecodedObject.describe(unknown)))
     }
 
+    /// The metadata of protobuf that cannot be decoded whole.
+    ///
     /// Source: `ObjectMeta` (9 deletionTimestamp, 13 ownerReferences, 14 finalizers) in apimachinery.
-    private static func content(of message: ProtobufMessage, header: ObjectHeader) -> Content {
+    private static func content(of message: ProtobufMessage, header: ObjectHeader, problem: String) -> Content {
         var object = Unstructured(
             apiVersion: header.apiVersion, kind: header.kind, name: header.name, namespace: header.namespace)
         object.labels = header.labels
@@ -81,6 +91,6 @@ package struct VersionDiff {
 
         // An API server writes the fields in the order of their numbers, so all others follow the metadata.
         let rest = metadata.bytes.isEmpty ? message.bytes : message.bytes[metadata.bytes.endIndex...]
-        return Content(object: LastApplied.removed(from: object), opaque: (Array(rest), "other fields, in protobuf"))
+        return Content(object: LastApplied.removed(from: object), opaque: (Array(rest), "other fields (\(problem))"))
     }
 }

@@ -179,7 +179,7 @@ extension ObjectLocation {
     private var kind: String? { isCustom ? nil : KubernetesKinds.kind(path: resource.path)?.kind }
 
     /// The name of the kind as `martletctl undelete` accepts it.
-    fileprivate var kindName: String { kind?.lowercased() ?? resource.fullName }
+    var kindName: String { kind?.lowercased() ?? resource.fullName }
 
     fileprivate var pluralKind: String { kind.map(Resource.plural(of:)) ?? resource.fullName }
 }

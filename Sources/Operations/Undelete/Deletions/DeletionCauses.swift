@@ -23,10 +23,11 @@ struct DeletionCauses {
     private var byUID: [Int: [Int]] = [:]
     private var uninstallsByRelease: [Int: [Int]] = [:]
 
-    init(_ log: DeletionLog) {
+    /// - Parameter unfinished: Further endings, from a part of the history that is still being read.
+    init(_ log: DeletionLog, unfinished: [ObjectLifetime] = []) {
         registry = log.registry
         superseded = log.supersededRecords
-        endings = Self.withOpaqueUninstalls(log)
+        endings = Self.withOpaqueUninstalls(log, unfinished: unfinished)
         locations = endings.map { log.registry.location(of: $0.id.key) }
 
         for (index, ending) in endings.enumerated() {
@@ -92,7 +93,7 @@ struct DeletionCauses {
     /// Helm marks its record as "uninstalling", and then deletes the release's objects. An encrypted record hides that
     /// mark. It is assumed to be the record's last change before those deletions, or before the hooks that precede
     /// them.
-    private static func withOpaqueUninstalls(_ log: DeletionLog) -> [ObjectLifetime] {
+    private static func withOpaqueUninstalls(_ log: DeletionLog, unfinished: [ObjectLifetime]) -> [ObjectLifetime] {
         var endings = log.endings
         for (index, ending) in endings.enumerated() where ending.isSeen && !log.supersededRecords.contains(ending.id) {
             guard let all = log.opaqueRecordChanges[ending.id],
@@ -120,7 +121,7 @@ struct DeletionCauses {
             endings[index].lastChange = 0
         }
 
-        return endings.sorted { ($0.start.revision, $0.id.key) < ($1.start.revision, $1.id.key) }
+        return (endings + unfinished).sorted { ($0.start.revision, $0.id.key) < ($1.start.revision, $1.id.key) }
     }
 
     private static func isInEndingNamespace(_ ending: ObjectLifetime, _ registry: Registry, _ all: [ObjectLifetime])

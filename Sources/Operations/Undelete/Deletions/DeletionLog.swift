@@ -4,7 +4,11 @@ import RemoteStore
 
 /// Collects the deletions of all objects in a history. It has no I/O and keeps no values. Like a `HistoryReader`, it
 /// receives the history in parts, the newest part first.
+///
+/// It forgets routine deletions as it goes, because a busy controller makes millions of them.
 struct DeletionLog {
+    /// Routine deletions are forgotten in batches of at least this many.
+    private static let batchMin = 2048
     /// Controllers create objects of these resources without an owner reference.
     private static let madeByControllers: Set<String> = ["endpoints", "pods", "persistentvolumes"]
 
@@ -27,7 +31,10 @@ struct DeletionLog {
 
     // These properties describe the part that is being read. `endPart` resets them.
     private var open: [Bytes: ObjectLifetime] = [:]
+    /// The keys at the start of the part, and those whose creation is in the timeline.
     private var firstCreated: [Bytes: Int64] = [:]
+    /// The revision at which the current batch of deletions began, and its size.
+    private var batch: (start: Int64, count: Int) = (0, 0)
     private var newestRecords: [String: (version: Int, id: ObjectLifetime.ID)] = [:]
 
     /// - Parameter live: The create revisions of the target's keys. They show the deletions after the source's end.
@@ -59,17 +66,19 @@ struct DeletionLog {
             if let release = ReleaseRecord(location)?.release, newestRecords[release]?.id == lifetime.id {
                 newestRecords[release] = nil
             }
-            return close(lifetime)
+            close(lifetime)
+            return countDeletion(at: record.revision)
         }
 
         let isNew = firstCreated[record.key] == nil
-        if isNew { firstCreated[record.key] = record.createRevision }
+        if isNew, !record.isChange { firstCreated[record.key] = record.createRevision }
         let object = StoredObject(record, in: registry)
         let known = open.removeValue(forKey: record.key)
         guard object.transience == nil else { return }
 
         var lifetime = known ?? ObjectLifetime(.init(key: record.key, createRevision: record.createRevision))
         lifetime.update(object, at: location)
+        if record.isChange, record.revision == record.createRevision { lifetime.isCreationSeen = true }
         if object.isTerminating || object.isUninstalled {
             now.stamp = object.relations?.deletionSeconds
             lifetime.began = lifetime.began ?? now
@@ -112,6 +121,39 @@ struct DeletionLog {
         open = [:]
         firstCreated = [:]
         newestRecords = [:]
+        batch = (0, 0)
+        forgetRoutine(before: .max)
+    }
+
+    /// When a batch is full, forgets the routine of the batches before it. The causes of its own deletions may still
+    /// follow. A batch grows with the log, so that the total time stays linear.
+    private mutating func countDeletion(at revision: Int64) {
+        batch.count += 1
+        guard batch.count >= max(Self.batchMin, (ended.count + open.count) / 4) else { return }
+
+        forgetRoutine(before: batch.start)
+        batch = (revision, 0)
+    }
+
+    /// Forgets each routine root with all that it has caused, if no record that is still to come can relate to them.
+    private mutating func forgetRoutine(before revision: Int64) {
+        let causes = DeletionCauses(self, unfinished: open.values.filter { $0.began != nil })
+        let holders = Set(open.values.flatMap(\.holders))
+        let services = Set(open.values.compactMap(\.service).map(registry.serviceKey))
+
+        var neededRoots: Set<Int> = []
+        for (ending, root) in zip(causes.endings, causes.roots) {
+            let isSettled = ending.isCreationSeen && (ending.finished?.revision ?? .max) < revision
+            let hasDependents = ending.uid.map(holders.contains) == true || services.contains(ending.id.key)
+            if !isSettled || hasDependents || !causes.endings[root].isRoutine { neededRoots.insert(root) }
+        }
+
+        for (ending, root) in zip(causes.endings, causes.roots) where !neededRoots.contains(root) {
+            // The same object may also have a deletion that was called off.
+            guard ended[ending.id]?.start.revision == ending.start.revision else { continue }
+            ended[ending.id] = nil
+            if firstCreated[ending.id.key] == ending.id.createRevision { firstCreated[ending.id.key] = nil }
+        }
     }
 
     /// Records a lifetime whose deletion has begun. If several parts show the deletion, its earliest beginning counts.
@@ -150,6 +192,7 @@ struct DeletionLog {
         guard isNew, !lifetime.isRoutine, !lifetime.isOpaque, lifetime.holders.isEmpty,
             !Self.madeByControllers.contains(object.location?.builtInName ?? "")
         else { return }
+        firstCreated[object.key] = object.createRevision
         timeline.addCreation(at: object.revision, in: object.location?.namespace)
     }
 }

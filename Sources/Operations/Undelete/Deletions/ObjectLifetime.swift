@@ -28,6 +28,9 @@ struct ObjectLifetime {
     var finished: Moment?
     /// False if the deletion began in a gap of the source's history.
     var isSeen = true
+    /// True if the part of the history that shows the deletion also shows the creation. No older part can then have the
+    /// deletion's cause.
+    var isCreationSeen = false
 
     private(set) var uid: Int?
     /// See `StoredObject.identity`. Nil if controllers create an equivalent object, so that a replacement does not

@@ -11,6 +11,12 @@ struct Moment {
     var stamp: Int?
 }
 
+/// True if a time is before the limit, and comes from a clock that was set. Nothing is before a missing limit.
+package func isKnown(_ seconds: Int, toBeBefore limit: Int?) -> Bool {
+    let year2000 = 946_684_800
+    return seconds >= year2000 && seconds < (limit ?? 0)
+}
+
 /// Judges whether a pause lies between two moments, also in a source without times.
 ///
 /// A tool sends its deletions one after the other, so a pause ends what one command did. Without recorded times, the
@@ -21,8 +27,6 @@ struct Timeline {
     private static let pauseSeconds = 5
     /// Without any clock, a distance of more than this many revisions counts as a pause.
     private static let pauseRevisions: Int64 = 20
-    /// The year 2000. An earlier time comes from a clock that was never set.
-    private static let setClockMin = 946_684_800
 
     /// The renewal of each Lease at which its current span began. Only times of one Lease are compared, because the
     /// clocks of the holders differ.
@@ -34,9 +38,6 @@ struct Timeline {
 
     /// True if the renewals of Leases give a measure of time.
     var hasClock: Bool { !spans.isEmpty }
-
-    /// True if a time is before the limit, and comes from a clock that was set.
-    static func isKnown(_ seconds: Int, toBeBefore limit: Int) -> Bool { seconds >= setClockMin && seconds < limit }
 
     mutating func addLease(_ record: KeyRecord) {
         guard record.seconds == nil, let value = record.value, let seconds = ObjectRelations(value.array)?.renewSeconds

@@ -32,6 +32,8 @@ struct SourceChoice: Equatable {
 struct DeletionSearch {
     /// Deletions under a prefix that are further apart than this are not the same accident.
     private static let pauseSecondsMax = 60
+    /// The search keeps at least this many lifetimes whole.
+    private static let lifetimesMin = 4096
 
     private struct LifetimeID: Hashable {
         let key: Bytes
@@ -49,6 +51,8 @@ struct DeletionSearch {
         /// The newest end of a part at which the key existed.
         var seenThrough: Int64 = 0
         var isOpaque = false
+        /// True if a part shows the key's creation, and if the key cannot contain others.
+        var mayBeCondensed = false
     }
 
     /// A lifetime whose deletion has begun. `finished` is `Int64.max` if the key is still terminating.
@@ -69,6 +73,12 @@ struct DeletionSearch {
     private var open: [Bytes: Int64] = [:]
     private var parts: [ClosedRange<Int64>] = []
     private var oldestSeconds: Int?
+    /// No deletion up to this revision belongs to the latest one, because a key was changed then and deleted later.
+    private var horizon: Int64 = 0
+    /// The deletions before the horizon whose keys are still missing. They are only counted, and may be millions.
+    /// Several small arrays need less memory than one that grows.
+    private var condensed: [[(began: Int64, keyHash: Int)]] = []
+    private var lifetimesMax = lifetimesMin
 
     init(_ scope: UndeleteScope, limit: Int64?, live: [Bytes: Int64]) {
         self.scope = scope
@@ -79,11 +89,19 @@ struct DeletionSearch {
     /// Adds a key of the state at which a part begins, or the next change in that part.
     mutating func add(_ record: KeyRecord) {
         guard scope.isPrefix || record.key == scope.key || scope.containers.contains(record.key) else { return }
+        // Under a prefix, a named moment is taken as it is.
+        guard !scope.isPrefix || limit == nil else { return }
+        if lifetimes.count > lifetimesMax { condense() }
+
         guard record.value != nil else {
             guard let created = open.removeValue(forKey: record.key) else { return }
             let id = LifetimeID(key: record.key, createRevision: created)
             lifetimes[id]?.deleted = record.revision
-            return noteEnding(of: id, at: record.revision, seconds: record.seconds)
+            noteEnding(of: id, at: record.revision, seconds: record.seconds)
+
+            guard scope.names(id.key), let lifetime = lifetimes[id], let began = lifetime.began else { return }
+            horizon = max(horizon, min(lifetime.lastChange, began - 1))
+            return
         }
 
         let id = LifetimeID(key: record.key, createRevision: record.createRevision)
@@ -98,6 +116,9 @@ struct DeletionSearch {
         open[record.key] = record.createRevision
         var lifetime = lifetimes[id] ?? Lifetime()
         lifetime.isOpaque = object.isOpaque
+        if record.isChange, record.revision == record.createRevision {
+            lifetime.mayBeCondensed = object.location?.isContainer != true
+        }
         if !object.isTerminating { lifetime.lastChange = max(lifetime.lastChange, record.revision) }
         lifetimes[id] = lifetime
 
@@ -157,9 +178,9 @@ struct DeletionSearch {
             revision: revision, reason: isSeen ? .deletion(seconds: start.lifetime.beganSeconds) : .unseenDeletion)
         guard scope.isPrefix else { return choice }
 
-        let earlier = inScope.filter { $0.began <= revision && live[$0.id.key] == nil }
-        choice.earlierCount = Set(earlier.map(\.id.key)).count
-        choice.earlierRevision = earlier.first.flatMap { readable(through: $0.began - 1) } ?? 0
+        let earlier = missingKeys(among: inScope, deletedThrough: revision)
+        choice.earlierCount = earlier.count
+        choice.earlierRevision = readable(through: earlier.lastBegan - 1) ?? 0
         choice.mayBeginEarlier =
             isSeen && containerEnding == nil && runLength == inScope.count && reachesOldestPart(inScope)
         return choice
@@ -186,6 +207,33 @@ struct DeletionSearch {
                 + (hasObjects
                     ? "If only its objects were deleted, `martletctl deleted` shows how to bring them back"
                     : advice))
+    }
+
+    private mutating func condense() {
+        let old = lifetimes.filter { $0.value.mayBeCondensed && ($0.value.deleted ?? .max) < horizon }
+        for id in old.keys { lifetimes[id] = nil }
+        lifetimesMax = max(Self.lifetimesMin, 2 * lifetimes.count)
+
+        let missing = old.filter { scope.isPrefix && scope.names($0.key.key) && live[$0.key.key] == nil }
+        condensed.append(missing.map { (began: $0.value.began ?? 0, keyHash: $0.key.key.hashValue) })
+    }
+
+    /// Counts the distinct missing keys whose deletion began up to a revision, and finds the last such beginning.
+    private func missingKeys(among endings: [Ending], deletedThrough revision: Int64) -> (count: Int, lastBegan: Int64)
+    {
+        let whole = endings.filter { live[$0.id.key] == nil }.map { (began: $0.began, keyHash: $0.id.key.hashValue) }
+        let all = (condensed + [whole]).joined()
+
+        var hashes: [Int] = []
+        var lastBegan: Int64 = 0
+        hashes.reserveCapacity(all.count)
+        for ending in all where ending.began <= revision {
+            hashes.append(ending.keyHash)
+            lastBegan = max(lastBegan, ending.began)
+        }
+
+        hashes.sort()
+        return (hashes.indices.count { $0 == 0 || hashes[$0] != hashes[$0 - 1] }, lastBegan)
     }
 
     private mutating func noteEnding(of id: LifetimeID, at revision: Int64, seconds: Int?) {

@@ -8,6 +8,12 @@ protocol HistoryReader {
     /// The prefixes of the keys that the reader needs. No prefix begins with another.
     var prefixes: [Bytes] { get }
 
+    /// True if the source should warn of the gaps between the parts that it reads from backups.
+    var needsGapsNamed: Bool { get }
+
+    /// Notes the time of the snapshot from which the next part is read.
+    mutating func note(_ revision: Int64, at seconds: Int)
+
     /// Adds a key of the state at which a part begins, or the next change in that part.
     mutating func add(_ record: KeyRecord)
 
@@ -28,6 +34,11 @@ protocol HistoryReader {
 
     /// Says why there is no choice; nil if the reader needs none.
     func failure(source: String, advice: String) -> UndeleteError?
+}
+
+extension HistoryReader {
+    var needsGapsNamed: Bool { false }
+    func note(_ revision: Int64, at seconds: Int) {}
 }
 
 /// Looks for the latest deletion of a scope, and notes what else was deleted.
@@ -80,6 +91,7 @@ struct LogReader: HistoryReader {
     let goal: Goal
     var log: DeletionLog
 
+    var needsGapsNamed: Bool { true }
     var prefixes: [Bytes] { [Bytes(utf8: log.registry.root)] }
 
     mutating func add(_ record: KeyRecord) { log.add(record) }
@@ -87,7 +99,7 @@ struct LogReader: HistoryReader {
 
     func needsOlderPart(isAdjacent: Bool, before seconds: Int) -> Bool {
         switch goal {
-        case .since(let since): since.map { !Timeline.isKnown(seconds, toBeBefore: $0 - Self.marginSeconds) } ?? true
+        case .since(let since): since.map { !isKnown(seconds, toBeBefore: $0 - Self.marginSeconds) } ?? true
         case .number(let number): log.revision(before: number) == nil
         }
     }

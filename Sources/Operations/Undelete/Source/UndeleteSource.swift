@@ -54,10 +54,19 @@ package struct UndeleteSource {
         }
     }
 
+    /// True for the store's own history, which only a running store can supply.
+    package var isStore: Bool { if case .history = origin { true } else { false } }
+
     /// The times of the oldest and of the newest state; nil for a source without times.
     package var times: (oldest: Int, newest: Int)? {
         guard case .backups(let archive, _) = origin else { return nil }
         return (archive.chains.map(\.start.seconds).min() ?? 0, archive.chains.map(\.end.seconds).max() ?? 0)
+    }
+
+    /// The revision at which backups end; 0 for another source.
+    func lastSavedRevision() throws -> Int64 {
+        guard case .backups(let archive, _) = origin else { return 0 }
+        return try moment(in: archive, warn: { _ in }).chain.spans.last?.end.revision ?? 0
     }
 
     /// The same source with another moment.
@@ -87,7 +96,7 @@ package struct UndeleteSource {
             return try Self.wrappingErrors {
                 let start = try moment(in: archive, warn: target.progress.warn)
                 var reader = make(start.limit)
-                let state = try readBackups(archive, start, &reader, areas, warn: target.progress.warn, body)
+                let state = try readBackups(archive, start, &reader, areas, target.progress, body)
                 return (reader, state)
             }
         case .snapshot(let file, let identities, let checksHash):
@@ -143,8 +152,9 @@ package struct UndeleteSource {
 
     private func readBackups(
         _ archive: BackupArchive, _ start: SearchStart, _ reader: inout some HistoryReader,
-        _ areas: [Bytes], warn: (String) -> Void, _ body: (KeyRecord) -> Void
+        _ areas: [Bytes], _ progress: UndeleteProgress, _ body: (KeyRecord) -> Void
     ) throws -> SourceState? {
+        let warn = progress.warn
         let prefixes = reader.prefixes
         var read: [(stretch: BackupStretch, revisions: ClosedRange<Int64>)] = []
         let own = archive.stretches(leadingTo: start.chain, revision: start.limit)
@@ -155,8 +165,19 @@ package struct UndeleteSource {
                 break
             }
 
+            let first = stretch.start.revision
+            let total = Int((read.last?.revisions.lowerBound ?? start.limit ?? start.chain.end.revision) - first)
+            let ownProgress = archive.progress
+            defer { archive.progress = ownProgress }
+
+            reader.note(first, at: stretch.start.seconds)
             let found = try archive.forEachRecord(in: stretch, prefixes: prefixes, through: start.limit, warn: warn) {
                 reader.add($0)
+                guard $0.revision > first else { return }
+
+                // The archive's own reports of a replay have no figures, and would replace these.
+                archive.progress = { _, _, _ in }
+                progress.update("reading the changes", done: Int($0.revision - first), total: total, unit: "revisions")
             }
             guard let revisions = found else { continue }
 
@@ -173,6 +194,8 @@ package struct UndeleteSource {
             warn(gap)
         }
 
+        if reader.needsGapsNamed, let gaps = Self.describeGaps(between: read.prefix(own.count)) { warn(gaps) }
+
         let advice = "`backup list` shows what is there, and --history chooses another history"
         guard let choice = try choice(of: reader, advice: advice),
             let stretch = read.first(where: { $0.revisions.contains(choice.revision) })?.stretch
@@ -180,6 +203,24 @@ package struct UndeleteSource {
 
         let seconds = try archive.forEachKey(in: stretch, prefixes: areas, at: choice.revision, warn: warn, body)
         return SourceState(title: title, flags: flags, choice: choice, seconds: seconds)
+    }
+
+    /// Names the revisions of which the backups keep no changes, as after the removal of incremental files for room.
+    ///
+    /// - Parameter parts: The parts that were read, the newest first.
+    private static func describeGaps(between parts: ArraySlice<(stretch: BackupStretch, revisions: ClosedRange<Int64>)>)
+        -> String?
+    {
+        let gaps = zip(parts, parts.dropFirst()).compactMap { newer, older -> String? in
+            guard older.stretch.gap == nil, older.revisions.upperBound < newer.revisions.lowerBound else { return nil }
+            return "\(older.revisions.upperBound + 1) to \(newer.revisions.lowerBound), before "
+                + UTCTime.text(newer.stretch.start.seconds)
+        }
+        guard let newest = gaps.first else { return nil }
+
+        var text = "the backups have a gap at the revisions \(newest)"
+        if gaps.count > 1 { text += ", and \(counted(gaps.count - 1, "earlier gap")) that `backup list` shows" }
+        return text + ". Only the states before and after a gap are known"
     }
 
     /// Returns nil only if the reader needs no state.

@@ -206,6 +206,7 @@ package struct UndeleteTarget {
                 guard prefixes.contains(where: { event.kv.key.starts(with: $0.array) }) else { continue }
 
                 var record = KeyRecord(event.kv)
+                record.isChange = true
                 if event.type == .delete { record.value = nil }
                 body(record)
             }

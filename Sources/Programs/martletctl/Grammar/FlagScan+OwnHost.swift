@@ -29,10 +29,12 @@ extension FlagScan {
         let hasNoArguments = words.isEmpty && tail.count < 2
         if Self.commandsWithLocation.contains(command), hasNoArguments { words = [location] }
 
+        // These two commands combine the backups with the store, which has the newest changes.
+        let combinesSources = command == ["changes"] || command == ["resource", "history"]
         // Only backups record the times of changes, so a flag with a time implies them as the source.
-        let namesTime = value("--to-time") != nil || value("--since") != nil
+        let namesTime = value("--to-time") != nil || value("--since") != nil && !combinesSources
         if namesTime, !namesEndpoint { addDefault("--from", location, flags) }
-        let continuesInBackups = command == ["deleted"] || command == ["resource", "history"]
+        let continuesInBackups = command == ["deleted"] || combinesSources
         if continuesInBackups, value("--from") == nil, !namesEndpoint { addDefault("--backups", location, flags) }
 
         let named = words + [value("--from"), value("--backups")].compactMap { $0 }

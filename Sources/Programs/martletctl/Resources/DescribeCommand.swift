@@ -49,6 +49,7 @@ struct DescribeCommand: AsyncParsableCommand {
         let encryption = Encryption(bytes)
 
         var fields = header?.encoding == .json ? (try? JSONValue(parsing: bytes))?.object : nil
+        if ObjectHeader.isProtobuf(bytes) { fields = Self.fields(ofProtobuf: bytes, key: key) }
         var annotations = header?.annotations ?? [:]
         if !secrets.showSecrets, SecretMask.applies(to: Unstructured(fields: fields ?? [:]), in: resource) {
             fields = fields.flatMap { SecretMask.masked(.object($0)).object }
@@ -89,6 +90,17 @@ struct DescribeCommand: AsyncParsableCommand {
             if !members.isEmpty { text += "\n" + YAMLWriter.text(of: .object(members)) }
         }
         return text
+    }
+
+    private static func fields(ofProtobuf bytes: [UInt8], key: String) -> [String: JSONValue]? {
+        do throws(ObjectStoreError) {
+            let decoded = try DecodedObject(bytes)
+            decoded.warnOfUnknownFields(in: key)
+            return decoded.object.fields.object
+        } catch {
+            Output.error("Warning: " + TerminalText.line("\(key): \(error.message)"))
+            return nil
+        }
     }
 
     private static func pairs(_ map: [String: String]) -> String {

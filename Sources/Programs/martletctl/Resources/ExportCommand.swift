@@ -12,7 +12,8 @@ struct ExportCommand: AsyncParsableCommand {
         discussion: """
             The files lack the status and the metadata that a store assigns, so `apply` accepts them in any store. \
             Only you can read the files with Secrets. If an object cannot be decoded, the command writes all \
-            others, names that object, and fails.
+            others, names that object, and fails. Of an API server's built-in kinds, it leaves out what a cluster \
+            creates by itself, and removes owners and allocated addresses. With --from, it needs no running store.
             """)
 
     @Argument(help: "A new or empty directory.", completion: .directory)
@@ -33,6 +34,12 @@ struct ExportCommand: AsyncParsableCommand {
         help: "Export the state right after this revision, and not the newest.")
     var rev: Int64?
 
+    @Option(help: "Export the state of backups at this time: RFC 3339, or a duration such as \"2h ago\".")
+    var toTime: String?
+
+    @Flag(help: "Also export what a cluster creates by itself, such as Events and the Pods of a Deployment.")
+    var includeGenerated = false
+
     @Option(help: "The prefix of all keys of objects.")
     var storagePrefix = "/registry"
 
@@ -44,11 +51,12 @@ struct ExportCommand: AsyncParsableCommand {
         let isJSON = try global.wantsJSON()
         let objects = try ResourceOptions.parse(["--storage-prefix", storagePrefix])
 
-        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: nil) }) {
-            undeletion, store, progress in
+        try await global.undeletion(objects, from: openSource) { undeletion, store, progress in
             progress.update("exporting")
             do {
-                show(try await export(options, undeletion, store), isJSON: isJSON, progress)
+                let report = try await export(options, undeletion, store)
+                if report.objectCount == 0 { try await undeletion.refuseOtherPrefix(store) }
+                show(report, isJSON: isJSON, progress)
             } catch let error as IncompleteExport {
                 show(error.report, isJSON: isJSON, progress)
                 throw CommandError.failure(error.description)
@@ -63,38 +71,59 @@ struct ExportCommand: AsyncParsableCommand {
         guard !directory.isEmpty else { throw .badArguments("name a new or empty directory") }
         guard namespace == nil || !allNamespaces else { throw .badArguments("-n and -A exclude each other") }
         guard (rev ?? 1) > 0 else { throw .badArguments("--rev must be at least 1") }
-        guard origin.from == nil || rev != nil else { throw .badArguments("--from needs --rev") }
-        try origin.check()
+        guard rev == nil || toTime == nil else { throw .badArguments("--rev and --to-time exclude each other") }
+        try origin.check(needsTimes: toTime != nil)
 
         var options = ExportOptions(namespace: namespace, resourceVersion: rev.map(ResourceVersion.init(rawValue:)))
         do { options.selector = try LabelSelector(selector ?? "") } catch { throw .badArguments(error.message) }
+        options.includesGenerated = includeGenerated
         return options
+    }
+
+    private func openSource(_ progress: ProgressDisplay) throws -> UndeleteSource {
+        let seconds = try toTime.map { try LocationOptions.time($0, flag: "--to-time") }
+
+        var source = try origin.open(progress, relativeTime: toTime)
+        source.toRevision = rev
+        source.toSeconds = seconds
+        return source
     }
 
     private func export(_ options: ExportOptions, _ undeletion: Undeletion, _ store: ObjectStore) async throws
         -> ExportReport
     {
-        guard origin.from != nil, let rev else { return try await store.export(to: directory, options: options) }
+        guard origin.from != nil else { return try await store.export(to: directory, options: options) }
 
         var exporter = try Exporter(to: directory, root: store.root, options: options)
-        try await undeletion.forEachObject(at: rev) { key, value in
+        let revision = try await undeletion.forEachKey(withPrefix: store.root) { key, value, _ in
             try exporter.add(key: String(decoding: key.array, as: UTF8.self), value: value.array)
         }
-        return try exporter.finish(at: rev)
+        return try exporter.finish(at: revision)
     }
 
     private func show(_ report: ExportReport, isJSON: Bool, _ progress: ProgressDisplay) {
         for warning in report.warnings { Output.error("Warning: " + TerminalText.line(warning)) }
 
+        let omitted = report.omittedCounts.sorted { $0.key < $1.key }
         guard isJSON else {
             let objects = counted(report.objectCount, "object")
-            return progress.print("Exported \(objects) at revision \(report.resourceVersion) to \(directory).\n")
+            progress.print("Exported \(objects) at revision \(report.resourceVersion) to \(directory).\n")
+            if report.secretCount > 0 {
+                Output.error("The files contain \(counted(report.secretCount, "Secret")), without encryption.")
+            }
+
+            guard !omitted.isEmpty else { return }
+            let counts = TerminalText.line(omitted.map { "\($0.value) \($0.key)" }.joined(separator: ", "))
+            return Output.error("Left out what a cluster creates by itself: \(counts). --include-generated adds them.")
         }
 
         var json = JSONText()
         json.object { json in
             json.field("revision", report.resourceVersion.rawValue)
             json.field("objects", report.objectCount)
+            json.field("secrets", unlessZero: report.secretCount)
+            guard !omitted.isEmpty else { return }
+            json.field("omitted", object: { json in for (name, count) in omitted { json.field(name, count) } })
         }
         progress.print(json.text + "\n")
     }

@@ -10,8 +10,8 @@ struct HistoryCommand: AsyncParsableCommand {
         usage: "martletctl resource history KIND NAME [<options>]",
         discussion: """
             The oldest version comes first. The store has the versions since its last compaction. On a host that was \
-            configured by `setup`, older ones are read from its backups. Of an API server's protobuf, only the \
-            metadata is shown. The command writes nothing.
+            configured by `setup`, older ones are read from its backups. With --from, the command needs no running \
+            store. It writes nothing.
             """)
 
     @Argument(help: ArgumentHelp("The kind and name of an object, or KIND/NAME.", valueName: "kind"))
@@ -24,6 +24,11 @@ struct HistoryCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "Show only the difference between two revisions, or between one and the newest.", valueName: "old[,new]"))
     var compare: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Leave out the versions before this time: RFC 3339, or a duration such as 2h.", valueName: "time"))
+    var since: String?
 
     @Option(
         help: ArgumentHelp(
@@ -51,14 +56,16 @@ struct HistoryCommand: AsyncParsableCommand {
         }
         if backups.isEmpty { try origin.check() }
         let isJSON = try global.wantsJSON()
+        let time = try since.map(SinceTime.init)
 
-        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: nil) }) {
+        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: time?.text) }) {
             undeletion, store, progress in
-            let history = try await read(since: compared.min() ?? 1, undeletion, store, progress)
+            let history = try await read(since: compared.min() ?? 1, time, undeletion, store, progress)
             let printer = HistoryPrinter(
                 history: history, isJSON: isJSON, showsSecrets: secrets.showSecrets, source: origin.from,
-                hasBackups: !backups.isEmpty)
+                hasBackups: !backups.isEmpty, sinceSeconds: time?.seconds)
 
+            if history.versions.isEmpty { try await undeletion.refuseOtherPrefix(store) }
             try printer.refuseEmpty()
             if let old = compared.first {
                 progress.print(try printer.comparison(from: old, to: compared.dropFirst().first))
@@ -71,6 +78,7 @@ struct HistoryCommand: AsyncParsableCommand {
     private func comparedRevisions() throws(CommandError) -> [Int64] {
         guard let compare else { return [] }
         guard !brief else { throw .badArguments("--brief and --compare exclude each other") }
+        guard since == nil else { throw .badArguments("--since and --compare exclude each other") }
 
         let revisions = compare.split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) ?? 0 }
         guard revisions.count <= 2, revisions.allSatisfy({ $0 > 0 }) else {
@@ -79,24 +87,25 @@ struct HistoryCommand: AsyncParsableCommand {
         return revisions
     }
 
-    private func read(since oldest: Int64, _ undeletion: Undeletion, _ store: ObjectStore, _ progress: ProgressDisplay)
-        async throws -> ObjectHistory
-    {
+    private func read(
+        since oldest: Int64, _ time: SinceTime?, _ undeletion: Undeletion, _ store: ObjectStore,
+        _ progress: ProgressDisplay
+    ) async throws -> ObjectHistory {
         let (resource, key) = try await object(undeletion, store, progress)
         if origin.from != nil {
-            return ObjectHistory(
-                key: key, resource: resource, parts: try await undeletion.history(of: key, since: oldest))
+            let parts = try await undeletion.history(of: key, since: oldest, seconds: time?.seconds)
+            return ObjectHistory(key: key, resource: resource, parts: parts)
         }
 
         let recent = ObjectHistory(key: key, resource: resource, parts: [try await store.storage.history(of: key)])
-        guard let olderOrigin, recent.knownSince.rawValue > oldest else { return recent }
+        guard let olderOrigin, recent.knownSince.rawValue > oldest || time != nil else { return recent }
 
         // The backup location may be slow or may hang, so the user learns first how to do without it.
         Output.error("Reading older versions from \(backups); --backups '' skips that.")
         do {
             try olderOrigin.check()
-            let source = try olderOrigin.open(progress, relativeTime: nil)
-            return try await undeletion.reading(source).extend(recent, to: oldest)
+            let source = try olderOrigin.open(progress, relativeTime: time?.text)
+            return try await undeletion.reading(source).extend(recent, to: oldest, seconds: time?.seconds)
         } catch {
             Output.error("Warning: the backups in \(backups) are not used: \(error)")
             return recent
@@ -109,7 +118,7 @@ struct HistoryCommand: AsyncParsableCommand {
         resource: Resource, key: String
     ) {
         do {
-            return try await objects.object(named: words, in: store, undeletion)
+            return try await objects.object(named: words, in: store, undeletion, onlyReads: true)
         } catch let error as CommandError where error.code == .failure {
             guard let source = try? olderOrigin?.open(progress, relativeTime: nil) else { throw error }
             return try await objects.object(named: words, in: store, undeletion.reading(source))

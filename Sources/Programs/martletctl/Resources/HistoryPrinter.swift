@@ -1,6 +1,7 @@
 import MartletBackups
 import MartletPrimitives
 import MartletToolSupport
+import MartletUndelete
 import RemoteStore
 
 /// Formats an object's history, and says which revisions it does not cover.
@@ -12,6 +13,14 @@ struct HistoryPrinter {
     let source: String?
     /// True if backups were named to continue the store's history.
     let hasBackups: Bool
+    /// The versions that are known to be older than this time are left out.
+    let sinceSeconds: Int?
+
+    /// The number of versions that are left out. After a version that is recent enough, no time is believed.
+    private var earlyCount: Int {
+        let old = history.versions.prefix { $0.seconds.map { isKnown(Int($0), toBeBefore: sinceSeconds) } ?? true }
+        return old.lastIndex { $0.seconds != nil }.map { $0 + 1 } ?? 0
+    }
 
     private var newest: Int64 { history.known.last?.upperBound ?? 0 }
 
@@ -54,7 +63,12 @@ struct HistoryPrinter {
 
         var limits = try limits()[...]
         var text = ""
-        for (index, version) in history.versions.enumerated() {
+        if let early = history.versions.prefix(earlyCount).last {
+            limits = limits.drop { $0.before <= early.resourceVersion.rawValue }
+            text = "The versions up to revision \(early.resourceVersion) are older than --since.\n"
+        }
+
+        for (index, version) in history.versions.enumerated().dropFirst(earlyCount) {
             while let limit = limits.first, limit.before <= version.resourceVersion.rawValue {
                 text += limits.removeFirst().text + "\n"
             }
@@ -108,7 +122,7 @@ struct HistoryPrinter {
         }
 
         func writeVersions(to json: inout JSONText) {
-            for (index, version) in history.versions.enumerated() {
+            for (index, version) in history.versions.enumerated().dropFirst(earlyCount) {
                 json.object { json in
                     json.field("revision", version.resourceVersion.rawValue)
                     json.field("action", version.action.rawValue)

@@ -36,6 +36,7 @@ struct ResourceOptions: ParsableArguments {
     func resolve(_ word: String, _ store: ObjectStore) async throws -> ObjectKind {
         var resolver = KindResolver(resource: try KindResolver.resource(flag: resource))
         guard let kind = try await resolver.kind(named: word, in: store) else {
+            if let advice = await store.prefixAdvice() { throw CommandError.failure(advice) }
             throw CommandError.failure("the store has no kind \"\(word)\": name it as PLURAL.GROUP, or use --resource")
         }
         return kind
@@ -100,6 +101,9 @@ extension GlobalOptions {
         try await session { client in
             let store = ObjectStore(client: client, prefix: options.storagePrefix)
             do { return try await body(store, client) } catch let error as ObjectStoreError {
+                if error.code == .notFound, let advice = await store.prefixAdvice() {
+                    throw CommandError.failure("\(error)\n\(advice)")
+                }
                 throw CommandError.failure(error.description)
             } catch let error as ManifestError {
                 throw CommandError(error)

@@ -1,5 +1,7 @@
 import ArgumentParser
+import MartletPrimitives
 import MartletToolSupport
+import MartletUndelete
 import RemoteStore
 
 /// The output formats for objects.
@@ -11,12 +13,12 @@ enum ObjectOutput: String, ExpressibleByArgument, CaseIterable {
     case json
 }
 
-/// Lists or watches objects. Objects that an API server stored as protobuf are listed, but cannot be printed as YAML or
-/// JSON.
+/// Lists or watches objects.
 struct ResourceGetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "List or watch objects",
-        usage: "martletctl resource get KIND [NAME ...] [<options>]")
+        usage: "martletctl resource get KIND [NAME ...] [<options>]",
+        discussion: "With --from, the command reads backups or a snapshot, and needs no running store.")
 
     @Argument(
         help: ArgumentHelp(
@@ -24,6 +26,8 @@ struct ResourceGetCommand: AsyncParsableCommand {
     var words: [String] = []
 
     @OptionGroup var options: ResourceOptions
+    @OptionGroup var origin: OriginOptions
+    @OptionGroup var moment: MomentOptions
     @OptionGroup var global: GlobalOptions
 
     @Flag(name: [.customShort("A"), .long], help: "List objects of all namespaces.")
@@ -63,6 +67,9 @@ struct ResourceGetCommand: AsyncParsableCommand {
         }
 
         var choice = try ObjectChoice(selector)
+        try moment.check(origin)
+        if origin.from != nil || moment.toRevision != nil { return try await printSaved(word, names, &choice) }
+
         try await global.withStore(options) { store, _ in
             let kind = try await options.resolve(word, store)
             let resource = kind.resource
@@ -83,14 +90,52 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 choice.includes($0)
             }
             Self.warnOfMisplaced(found, kind)
-            if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
-
-            if found.isEmpty, output == .table || output == .wide {
-                Output.error("No resources found\(namespace.map { " in \($0) namespace" } ?? "").")
-                return
-            }
-            try printer.print(found.map(\.object), isList: true)
+            if found.isEmpty, let advice = await store.prefixAdvice() { Output.error("Warning: " + advice) }
+            try printList(found.map(\.object), in: namespace, &choice, printer)
         }
+    }
+
+    /// Prints objects from backups, from a snapshot, or from an earlier revision of the store.
+    private func printSaved(_ word: String, _ names: [String], _ choice: inout ObjectChoice) async throws {
+        guard !watch else { throw CommandError.badArguments("--watch cannot be used with --from or --to-revision") }
+
+        try await global.undeletion(options, from: { try moment.open(origin, $0) }) { undeletion, store, progress in
+            let resource = try await options.resolveForReading(word, store, undeletion)
+            var namespace: String?
+            if resource.isNamespaced, !allNamespaces { namespace = options.namespace ?? "default" }
+            let prefix = store.root + resource.path + "/" + (namespace.map { $0 + "/" } ?? "")
+
+            var found: [OpaqueObject] = []
+            let revision = try await undeletion.forEachKey(withPrefix: prefix) { key, value, revision in
+                guard let location = undeletion.registry.location(of: key) else { return }
+                var object = OpaqueObject(name: location.name, namespace: location.namespace, bytes: value.array)
+                object.identity.resourceVersion = ResourceVersion(rawValue: revision)
+                if names.isEmpty || names.contains(location.name), choice.includes(object) { found.append(object) }
+            }
+            if found.isEmpty { try await undeletion.refuseOtherPrefix(store) }
+            progress.end()
+
+            if let missing = names.first(where: { name in !found.contains { $0.identity.name == name } }) {
+                throw CommandError.failure(
+                    "\(prefix)\(missing): there is no such object at revision \(revision) of \(undeletion.source.title)"
+                )
+            }
+            let printer = ObjectPrinter(resource: resource, output: output, hasNamespace: allNamespaces)
+            if names.count == 1 { return try printer.print(found, isList: false) }
+            try printList(found, in: namespace, &choice, printer)
+        }
+    }
+
+    private func printList(
+        _ objects: [OpaqueObject], in namespace: String?, _ choice: inout ObjectChoice, _ printer: ObjectPrinter
+    ) throws(CommandError) {
+        if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
+
+        if objects.isEmpty, output == .table || output == .wide {
+            Output.error("No resources found\(namespace.map { " in \($0) namespace" } ?? "").")
+            return
+        }
+        try printer.print(objects, isList: true)
     }
 
     private static func warnOfMisplaced(_ found: [ListedObject], _ kind: ObjectKind) {
@@ -242,14 +287,19 @@ struct ObjectPrinter {
     }
 
     private func tree(_ object: OpaqueObject) throws(CommandError) -> JSONValue {
-        guard object.header?.encoding != .protobuf else {
-            throw .failure(
-                "\(name(object)) is stored as protobuf, which cannot be shown as \(output.rawValue): use -o wide")
-        }
-        do {
-            return try UnstructuredCodec().decode(object.bytes, at: object.identity).fields
+        do throws(ObjectStoreError) {
+            let decoded = try object.decoded()
+            if !decoded.unknownFields.isEmpty { decoded.warnOfUnknownFields(in: name(object)) }
+            return decoded.object.fields
         } catch {
-            throw .failure("\(name(object)): \((error as? ObjectStoreError)?.message ?? "\(error)")")
+            throw .failure("\(name(object)): \(error.message)")
         }
+    }
+}
+
+extension DecodedObject {
+    func warnOfUnknownFields(in title: String) {
+        guard !unknownFields.isEmpty else { return }
+        Output.error("Warning: " + TerminalText.line("\(title) is shown without \(Self.describe(unknownFields))"))
     }
 }

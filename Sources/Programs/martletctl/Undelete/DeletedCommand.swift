@@ -34,15 +34,16 @@ struct DeletedCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        // A bare duration, such as "2h", counts back from now.
-        let text = since.map { GoDuration($0) == nil ? $0 : $0 + " ago" }
-        let named = try text.map { try LocationOptions.time($0, flag: "--since") }
+        let time = try since.map(SinceTime.init)
+        let text = time?.text
+        let named = time?.seconds
         try origin.check()
         let isJSON = try global.wantsJSON()
         let objects = try ResourceOptions.parse(["--storage-prefix=" + storagePrefix])
 
         try await global.undeletion(objects, from: { try origin.open($0, relativeTime: text) }) {
-            undeletion, _, progress in
+            undeletion, store, progress in
+            if origin.from == nil { try await undeletion.refuseOtherPrefix(store) }
             if origin.from == nil, !backups.isEmpty {
                 return try await listBoth(undeletion, since: named, relativeTime: text, isJSON: isJSON, progress)
             }
@@ -52,6 +53,7 @@ struct DeletedCommand: AsyncParsableCommand {
                 Output.error("Warning: \(undeletion.source.title) has no times, so --since leaves nothing out")
             }
             let deletions = try await undeletion.deletions(since: start)
+            if deletions.isEmpty, origin.from != nil { try await undeletion.refuseOtherPrefix(store) }
             progress.print(
                 isJSON
                     ? Self.json(deletions, undeletion.source) : Self.text(deletions, undeletion.source, since: start))
@@ -59,10 +61,10 @@ struct DeletedCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns the time from which deletions are listed: the one that the user has named, or else one day before the
-    /// end of the backups or before now, whichever is earlier. Returns nil for a source without times.
+    /// Returns the time from which deletions are listed: the one that the user has named, or else the start of the
+    /// backups' last day. Returns nil for a source without times.
     private static func start(of source: UndeleteSource, named: Int?) -> Int? {
-        source.times.map { named ?? min($0.newest, UTCTime.now) - 86_400 }
+        source.startOfLastDay.map { named ?? $0 }
     }
 
     /// Lists the deletions in the store's history, and then those that only the backups contain. As text, the first

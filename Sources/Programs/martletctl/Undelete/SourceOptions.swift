@@ -1,6 +1,7 @@
 import ArgumentParser
 import MartletBackups
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 import MartletToolSupport
 import MartletUndelete
@@ -105,7 +106,23 @@ struct MomentOptions: ParsableArguments {
     }
 }
 
+/// The value of `--since`.
+struct SinceTime {
+    /// The time as `OriginOptions.open` takes it.
+    let text: String
+    let seconds: Int
+
+    init(_ given: String) throws(CommandError) {
+        // A bare duration, such as "2h", counts back from now.
+        text = if GoDuration(given) == nil { given } else { given + " ago" }
+        seconds = try LocationOptions.time(text, flag: "--since")
+    }
+}
+
 extension UndeleteSource {
+    /// The time one day before the end of the backups or before now, whichever is earlier; nil without times.
+    var startOfLastDay: Int? { times.map { min($0.newest, UTCTime.now) - 86_400 } }
+
     /// Repeats `--storage-prefix` in suggested commands, unless it has Kubernetes' default value.
     mutating func addFlag(forRoot root: String) {
         if root != "/registry/" { flags += " --storage-prefix \(shellWord(root))" }

@@ -81,6 +81,7 @@ extension BackupArchive {
                         var record = try event.withRecord { try KeyRecord($0, deletedAt: deletion, prefixes: prefixes) }
                         // A change that was saved only after a restart has no exact time.
                         if replay.earliestSeconds >= moment.seconds { record?.seconds = moment.seconds }
+                        record?.isChange = true
                         record.map(body)
                     }
                 }

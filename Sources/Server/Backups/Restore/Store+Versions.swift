@@ -13,6 +13,8 @@ package struct KeyRecord: Sendable {
     package var hasLease: Bool
     /// The time of the change in seconds since 1970, if it is known.
     package var seconds: Int?
+    /// False for a key of the state with which a history begins, and true for the changes that follow.
+    package var isChange = false
 
     package init(key: Bytes, value: Bytes?, revision: Int64, createRevision: Int64, hasLease: Bool = false) {
         self.key = key
@@ -84,7 +86,9 @@ extension Store {
         var next = try image.seek(Revision(main: revisions.lowerBound + 1, sub: 0))
         while let stored = next, stored.revision.main <= revisions.upperBound {
             let deletion = stored.isTombstone ? stored.revision.main : nil
-            try KeyRecord(stored.bytes, deletedAt: deletion, prefixes: prefixes).map(body)
+            var record = try KeyRecord(stored.bytes, deletedAt: deletion, prefixes: prefixes)
+            record?.isChange = true
+            record.map(body)
             next = try image.next()
         }
     }

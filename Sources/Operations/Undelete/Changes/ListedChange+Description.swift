@@ -1,0 +1,94 @@
+import MartletBackups
+import MartletPrimitives
+import RemoteStore
+
+/// Finds what a change did, who made it, and whether it is routine. In doubt, a change is not routine.
+extension ListedChange {
+    mutating func describeCreation(_ record: KeyRecord, in registry: Registry) {
+        action = .created
+        noteWriter(of: record, after: nil)
+        // An `undelete` writes the old entries of `managedFields` again, so their time does not date a creation.
+        seconds = record.seconds
+
+        // A kubelet registers its Node, but somebody has added that machine.
+        if location.builtInName != "nodes" { judgeWrite(of: StoredObject(record, in: registry)) }
+    }
+
+    mutating func describeModification(
+        from old: KeyRecord, to new: KeyRecord, _ content: ObjectContent?, in registry: Registry
+    ) {
+        let object = StoredObject(new, in: registry)
+        noteWriter(of: new, after: old)
+
+        if let content, let before = old.content {
+            let paths = content.changes(since: before, in: location.resource)
+            fields = paths.map(\.description)
+            manager = manager ?? FieldManager.owner(of: paths, in: new.bytes, after: old.bytes, at: new.seconds)
+        } else {
+            let forms = [object.form, StoredForm(old.bytes)]
+            unreadable = forms.first { $0 != .plain }?.description ?? "damaged, or of an unknown kind"
+        }
+
+        if fields.contains("metadata.deletionTimestamp") {
+            action = .terminating
+            fields = []
+            describeDeletion(of: object)
+        } else if object.isTerminating, fields.allSatisfy({ $0.hasSuffix(".finalizers") }) {
+            routine = .derived
+        } else {
+            judgeWrite(of: object)
+        }
+    }
+
+    /// A deletion records no manager, so it is routine if `deleted` would leave it out.
+    mutating func describeDeletion(of object: StoredObject) {
+        if isDisposable(object) { routine = .derived }
+    }
+
+    mutating func noteWriter(of record: KeyRecord, after old: KeyRecord?) {
+        let earlier = old.map { FieldManager.all(in: $0.bytes) } ?? []
+        guard let writer = FieldManager.writer(among: FieldManager.all(in: record.bytes), after: earlier) else {
+            return
+        }
+
+        manager = writer.name
+        // In a gap, a later write may have left no entry.
+        if !isInGap { seconds = seconds ?? Int(writer.seconds) }
+    }
+
+    private mutating func judgeWrite(of object: StoredObject) {
+        let isByUser = manager.map { $0.hasPrefix("kubectl") || $0 == "helm" } ?? false
+        guard !isByUser else { return }
+
+        // In a gap, the last writer need not be the only one.
+        let isByKubernetes = !isInGap && manager.map(FieldManager.isKubernetes) == true
+        let isGenerated = action == .created && isDisposable(object)
+        if isByKubernetes || isGenerated || object.relations?.hasController == true { routine = .derived }
+    }
+
+    private func isDisposable(_ object: StoredObject) -> Bool {
+        var lifetime = ObjectLifetime(.init(key: key, createRevision: object.createRevision))
+        lifetime.update(object, at: location)
+
+        if location.builtInName == "pods" { return lifetime.isRoutine || object.transience != nil }
+        return lifetime.isRoutine || object.isMadeByControllers
+    }
+}
+
+extension ObjectLocation {
+    /// The reason why all changes of this key are routine; nil if that depends on the change.
+    var routine: ListedChange.Routine? {
+        switch builtInName {
+        case "leases", "leasecandidates", "masterleases", "peerserverleases": .leases
+        case "events": .events
+        case "ranges": .derived
+        default: ReleaseRecord(self).map { _ in .derived }
+        }
+    }
+}
+
+extension KeyRecord {
+    fileprivate var bytes: [UInt8] { value?.array ?? [] }
+
+    var content: ObjectContent? { ObjectContent(bytes) }
+}

@@ -1,0 +1,150 @@
+"""`changes`, and the other readers of backups, on a store with the keys that an API server would write."""
+import json
+import time
+from typing import Any
+
+from objects import deployment, stored
+from plane import Plane
+from waiting import until
+
+WEB = "/registry/deployments/shop/web"
+
+
+class Changes(Plane):
+    def setUp(self) -> None:
+        super().setUp()
+        self.place = self.folder / "backups"
+        [self.store] = self.start(1, f"--backup-to={self.place}", "--backup-changes-interval=100ms")
+        self.await_backup(self.store, self.place)
+
+    def ctl(self, line: str, status: int = 0) -> str:
+        return self.shell(self.store, f"cd {self.folder} && martletctl {line}", status)
+
+    def changes(self, *flags: object) -> Any:
+        return json.loads(self.store.ctl("changes", "-w", "json", *flags).stdout)
+
+    def widget(self, name: str, size: int, status: int = 0) -> int:
+        return int(self.store.put(f"/registry/example.com/widgets/depot/{name}", json.dumps({
+            "apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": name, "namespace": "depot"},
+            "spec": {"size": size}, "status": {"seen": status}})))
+
+    def test_routine_and_a_loop_are_counted(self) -> None:
+        for generation in [1, 2]:
+            self.store.put(WEB, deployment("web", generation))
+            self.store.put("/registry/secrets/shop/web", f"k8s:enc:aescbc:v1:key:{generation}")
+        for size in range(20):
+            self.widget("loop", size)
+            self.widget("loop", size, status=1)
+            self.store.put_all([("/registry/leases/shop/a", "{}"), ("/registry/events/shop/a", "{}")])
+
+        for source in [[], ["--backups", self.place]]:
+            report = self.changes(*source)
+            self.assertEqual(report["hidden"], {"leases": 20, "events": 20, "status": 20, "derived": 0})
+            self.assertEqual([change.get("earlier", 0) for change in report["changes"]], [0, 0, 17, 0, 0, 0, 0])
+
+        self.assertEqual(len(self.changes("--all")["changes"]), 84)
+        self.assertEqual(self.changes("--all", "--limit=5")["beyondLimit"], 79)
+        self.assertEqual(len(self.changes("-n", "shop")["changes"]), 4)
+        self.assertEqual(self.changes("deploy")["changes"][0]["fields"],
+                         ["spec.replicas", "spec.template.spec.containers[web].image"])
+        self.assertIn("secret shop/web modified: it is encrypted", self.ctl("changes secret/web"))
+        self.assertIn("--backups '' reads only the store", self.ctl("changes --backups missing", status=1))
+
+    def test_a_time_chooses_versions_without_a_server(self) -> None:
+        self.widget("bolt", 1)
+        self.store.put(WEB, deployment("web", 1))
+        self.await_backup(self.store, self.place)
+        between = int(time.time()) + 1
+        until(lambda: time.time() >= between + 1)
+        moment = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(between))
+        revision = self.store.put(WEB, deployment("web", 2))
+        self.await_backup(self.store, self.place)
+        self.ctl("snapshot save saved.db")
+        self.store.stop()
+
+        [change] = self.changes("--from", self.place, "--since", moment)["changes"]
+        self.assertEqual(change["revision"], revision)
+        history = self.ctl(f"resource history deployment web -n shop --from backups --since {moment}")
+        self.assertEqual(history.count("Revision "), 1)
+        self.assertIn("-  replicas: 2\n+  replicas: 4\n", history)
+
+        self.ctl(f"resource export files --from backups --to-time {moment}")
+        self.assertIn("web:1.1.0", (self.folder / "files/shop/deployments.apps/web.yaml").read_text())
+        self.assertIn("web:1.2.0", self.ctl("resource get deployment web -n shop -o yaml --from saved.db"))
+        self.assertIn("size: 1", self.ctl("resource get widget bolt -n depot -o yaml --from saved.db"))
+        self.assertIn("no such object", self.ctl("resource get deployment we -n shop --from saved.db", status=1))
+
+        deleted = self.store.ctl("deleted", "--from", self.place, "--command-timeout=1s")
+        self.assertIn("No object was deleted", deleted.stdout)
+        self.assertIn("the store does not respond", deleted.stderr)
+
+    def test_a_gap_is_named_and_its_net_changes_are_listed(self) -> None:
+        def await_snapshot() -> None:
+            revision = self.revision(self.store)
+            until(lambda: any(self.changes("--from", file)["revisions"] == {"first": revision, "last": revision}
+                              for file in self.place.rglob("*.snapshot")))
+
+        self.store.stop()
+        self.store.flags.append("--backup-interval=1s")
+        self.launch([self.store])
+        self.widget("gone", 1)
+        before = self.widget("bolt", 1)
+        self.store.ctl("compact", before)
+        await_snapshot()
+
+        self.store.ctl("del", "/registry/example.com/widgets/depot/gone")
+        self.widget("bolt", 2)
+        self.store.ctl("compact", self.widget("bolt", 3))
+        await_snapshot()
+        commands = ["deleted", "changes", "resource history widget bolt -n depot"]
+        for command in commands:
+            self.assertNotIn("gap", self.ctl(f"{command} --from backups"))
+
+        # Only the snapshots at the two compactions are copied, so all that lies between them is a gap.
+        for file in self.place.rglob("*.snapshot"):
+            revisions = self.changes("--from", file)["revisions"]
+            if revisions["first"] == revisions["last"]:
+                copy = self.folder / "thinned" / file.relative_to(self.place)
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                copy.hardlink_to(file)
+        for command in commands:
+            self.assertIn(f"a gap at the revisions {before + 1} to {before + 3}", self.ctl(f"{command} --from thinned"))
+
+        changes = self.changes("--from", self.folder / "thinned")["changes"][:2]
+        self.assertEqual([(change["name"], change["action"]) for change in changes],
+                         [("bolt", "modified"), ("gone", "deleted")])
+        for change in changes:
+            self.shell(self.store, change["command"] + " --yes")
+        self.assertEqual(self.ctl("resource get widgets -A -o yaml").count("size: 1"), 2)
+
+    def test_another_prefix_is_named(self) -> None:
+        self.assertNotIn("--storage-prefix", self.ctl("deleted"))
+        self.store.put("/k0s/namespaces/kube-system", stored("v1", "Namespace", {1: {1: "kube-system"}}))
+        self.ctl("snapshot save saved.db")
+
+        for source in ["", "--from saved.db"]:
+            for command in ["deleted", "changes", "resource history cm a", "resource get cm a", "resource export files",
+                            "undelete cm a"]:
+                self.assertIn("--storage-prefix /k0s/", self.ctl(f"{command} {source}", status=1))
+        self.assertIn("namespace kube-system created", self.ctl("changes --storage-prefix /k0s/"))
+
+    def test_an_export_reports_what_it_lacks(self) -> None:
+        def put(name: str, fields: dict[int, object], metadata: dict[int, object]) -> None:
+            value = stored("v1", "ConfigMap", {1: {1: name, 3: "shop", **metadata}, **fields})
+            self.store.put(f"/registry/configmaps/shop/{name}", value)
+
+        controller: dict[int, object] = {13: {1: "Widget", 6: 1}}
+        put("derived", {}, controller)
+        put("applied", {99: ""}, {**controller, 12: {1: "kubectl.kubernetes.io/last-applied-configuration", 2: "{}"}})
+        said = self.ctl("resource export first")
+        self.assertIn("(#99), which were empty", said)
+        self.assertIn("by itself: 1 configmaps", said)
+        self.assertNotIn("owner", (self.folder / "first/shop/configmaps/applied.yaml").read_text())
+        self.assertIn("Exported 2 objects", self.ctl("resource export second --include-generated"))
+
+        put("newer", {99: "swordfish"}, {})
+        for command, status in [("resource export third", 1), ("resource get cm newer -n shop -o yaml", 0),
+                                ("describe cm newer -n shop", 0), ("changes cm newer --diff", 0)]:
+            said = self.ctl(command, status)
+            self.assertIn("(#99)", said)
+            self.assertNotIn("swordfish", said)
