@@ -54,7 +54,7 @@ final class MemberOwners: Sendable {
         repair.adopt(peers: peers, records: hashCheck(of: .records))
     }
 
-    private func hashCheck(of subject: StoredHashCheck.Subject) -> StoredHashCheck {
+    private func hashCheck(of subject: HashSubject) -> StoredHashCheck {
         StoredHashCheck(
             of: subject, stateMachine: context.stateMachine, inboxes: context.inboxes, peers: peers, loop: group.next(),
             logger: context.logger)

@@ -1,10 +1,18 @@
 import MartletMemberCore
 import MartletPrimitives
 
+/// The hashes that `StoredHashCheck` compares.
+enum HashSubject {
+    /// The hashes that were taken at the last compactions.
+    case compactions
+    /// A new hash of all records. The call names the revision and the compact revision.
+    case records
+}
+
 /// The calls that one member makes to another (`PeerNetwork.call`).
 enum PeerCallKind: Equatable {
     case leader(LeaderRequest)
-    case storedHash(StoredHashCheck.Subject)
+    case storedHash(HashSubject)
     /// A member's report for the console.
     case report
     /// Asks for a member's `BackupAnnouncement`.

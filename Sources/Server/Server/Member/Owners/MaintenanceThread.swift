@@ -3,13 +3,6 @@ import MartletMVCC
 import MartletMemberCore
 import MartletSystemIO
 
-/// Work that takes too long for an event loop, such as hashing and snapshots.
-package struct MaintenanceJob: Sendable {
-    let run: @Sendable (StoreReader) throws(StoreError) -> Void
-
-    init(_ run: @escaping @Sendable (StoreReader) throws(StoreError) -> Void) { self.run = run }
-}
-
 /// Runs long reads of the store, one after another. Between them, looks for damage in the files (`BackgroundCheck`)
 /// and returns freed memory to the system (`HeapTrimPacing`).
 final class MaintenanceThread {

@@ -11,13 +11,6 @@ import Synchronization
 /// Compares the members' hashes of their stored records. `ConsistencyCheck` covers records as they were applied, so it
 /// misses a later change that leaves the checksums valid. Any thread.
 final class StoredHashCheck: Sendable {
-    enum Subject {
-        /// The hashes that were taken at the last compactions.
-        case compactions
-        /// A new hash of all records. The call names the revision and the compact revision.
-        case records
-    }
-
     typealias Marks = [MemberID: MemberHashes]
 
     /// The base timeout for other members' responses. Twice the duration of this member's own hash is added to it.
@@ -28,7 +21,7 @@ final class StoredHashCheck: Sendable {
     /// The time for which a starting member waits for its connections to the others.
     private static let connectTime = TimeAmount.seconds(2)
 
-    private let subject: Subject
+    private let subject: HashSubject
     private let stateMachine: StateMachine
     private let inboxes: Inboxes
     private let peers: PeerNetwork
@@ -37,7 +30,7 @@ final class StoredHashCheck: Sendable {
     private let comparison = Mutex(CompactionComparison())
 
     init(
-        of subject: Subject, stateMachine: StateMachine, inboxes: Inboxes, peers: PeerNetwork, loop: any EventLoop,
+        of subject: HashSubject, stateMachine: StateMachine, inboxes: Inboxes, peers: PeerNetwork, loop: any EventLoop,
         logger: Logger
     ) {
         self.subject = subject
@@ -109,7 +102,7 @@ final class StoredHashCheck: Sendable {
     /// Responds to another member's call with this member's encoded hashes. The response contains none if this member
     /// has no comparable hash.
     static func respond(
-        _ subject: Subject, _ body: Bytes, _ stateMachine: StateMachine, _ inboxes: Inboxes,
+        _ subject: HashSubject, _ body: Bytes, _ stateMachine: StateMachine, _ inboxes: Inboxes,
         reply: @escaping @Sendable (Bytes) -> Void
     ) {
         guard subject == .records else { return reply(compactionHashes(stateMachine).encoded) }
@@ -207,7 +200,7 @@ final class StoredHashCheck: Sendable {
 
 extension ServerConfiguration {
     /// The periodic checks that the flags ask for.
-    var hashChecks: [(StoredHashCheck.Subject, intervalSeconds: Double)] {
+    var hashChecks: [(HashSubject, intervalSeconds: Double)] {
         (featureGates[.compactHashCheck] ? [(.compactions, compactHashCheckSeconds)] : [])
             + (corruptCheckSeconds > 0 ? [(.records, corruptCheckSeconds)] : [])
     }
