@@ -8,6 +8,9 @@ import Testing
         "Core", "System", "Network", "Server", "Libraries", "Operations", "Testing", "Programs",
     ]
 
+    /// A level of the target `Server` uses only its own types, and those of the levels before it.
+    private static let serverLevels = ["Runtime", "Settings", "State", "Services", "Member"]
+
     private let sources = DocumentTests.root.path + "/Sources/"
 
     private func files(in layer: String) throws -> [SourceFile] {
@@ -30,6 +33,37 @@ import Testing
                 #expect(importedDirectories.filter(laterDirectories.contains) == [], "\(file.path)")
             }
         }
+    }
+
+    @Test("a level of the server names no type of a later level")
+    func serverOrder() throws {
+        let directories = try FileManager.default.contentsOfDirectory(atPath: sources + "Server/Server")
+        #expect(Set(directories) == Set(Self.serverLevels))
+
+        var laterTypes: Set<Substring> = []
+        for level in Self.serverLevels.reversed() {
+            let files = try files(in: "Server/Server/" + level)
+            for file in files {
+                #expect(laterTypes.intersection(file.code.flatMap(Self.names)) == [], "\(file.path)")
+            }
+
+            let types = files.flatMap(\.code).compactMap(Self.declaredType)
+            #expect(!types.isEmpty)
+            laterTypes.formUnion(types)
+        }
+    }
+
+    /// The names in a line, without those that follow a dot.
+    private static func names(in line: Substring) -> [Substring] {
+        line.split { !$0.isLetter && !$0.isNumber && $0 != "." }.map { $0.prefix { $0 != "." } }
+    }
+
+    /// The type that a line declares at the top level, unless it is private.
+    private static func declaredType(in line: Substring) -> Substring? {
+        guard !line.hasPrefix(" "), !line.hasPrefix("private") else { return nil }
+
+        let keywords: [Substring] = ["class", "struct", "enum", "protocol", "actor", "typealias"]
+        return names(in: line).drop { !keywords.contains($0) }.dropFirst().first
     }
 
     @Test("no program imports all of Foundation, whose Unicode tables have over 30 MB")
