@@ -38,8 +38,8 @@ package enum RaftError: Error, Sendable, Hashable {
     case lostDurableEntries(commit: LogIndex, last: LogIndex)
     /// This member is empty, but the sender knows it from before. The member must recover.
     case wiped(MemberID)
-    /// The sender knows that this member has recovered on another disk since this one was in use. It must recover
-    /// again.
+    /// The sender knows that this member has recovered or moved on another disk since this one was in use. It must
+    /// recover.
     case oldCopy(MemberID)
     /// The sender belongs to another bootstrap of the cluster. This happens when a cluster is bootstrapped again with
     /// the same members, after disks were lost.
@@ -79,7 +79,7 @@ extension RaftError: CustomStringConvertible {
         case .wiped(let member):
             "this member has already been bootstrapped according to member \(member), but it has no data"
         case .oldCopy(let member):
-            "this member's files are from before its last recovery, according to member \(member)"
+            "this member's files are from before its last recovery or move, according to member \(member)"
         case .otherFounding(let member, _):
             "member \(member) belongs to a cluster that was bootstrapped again with the same members"
         case .implausible(let member, let term, let index):

@@ -36,7 +36,7 @@ package enum MetaKeys {
     /// Records that both voters of a cluster of two commit every later entry; see `LogRecord.pair`.
     package static let pair: Bytes = "pair"
 
-    /// See `LogRecord.fence`: the cluster ID, the term and the index, 8 bytes big-endian each.
+    /// See `LogRecord.fence` and `.floor`: the cluster ID, the term and the index, 8 bytes big-endian each.
     package static func fence(_ id: MemberID) -> Bytes { keyed("fence/", id.rawValue) }
     package static func removed(_ id: MemberID) -> Bytes { keyed(removedPrefix, id.rawValue) }
     package static func member(_ id: MemberID) -> Bytes { keyed(memberPrefix, id.rawValue) }

@@ -11,6 +11,7 @@ struct HeldProposals {
         var tick: UInt64
         /// The error of the last attempt to propose the change.
         var reason = ProposalError.noLeader
+        var floor = FloorProgress.notBegun
     }
 
     private static let changesMax = 64

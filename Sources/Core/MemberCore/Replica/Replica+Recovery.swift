@@ -81,18 +81,24 @@ extension Replica {
         raft.candidateLastMin = acceptance?.candidateLastMin(tick: tick) ?? .zero
     }
 
-    /// Remembers the fences among entries of the log. They need not be committed: a member has either stored its fence,
-    /// or one of a later leader, or it still recovers.
+    /// Remembers the fences and floors among entries of the log. They need not be committed: a member has either stored
+    /// its fence, or one of a later leader, or it still recovers. The entry that a floor names is committed already.
     func noteFences(in entries: [Entry]) {
         for entry in entries {
-            guard case .fence(let member)? = LogRecord(entry) else { continue }
-            let fence = EntryID(term: entry.term, index: entry.index)
-            if fences[member]?.precedes(fence) ?? true { fences[member] = fence }
+            switch LogRecord(entry) {
+            case .fence(let member): raiseFence(of: member, to: EntryID(term: entry.term, index: entry.index))
+            case .floor(let member, let floor): raiseFence(of: member, to: floor)
+            case .pair, nil: break
+            }
         }
     }
 
-    /// Adds the fence of the receiver's last recovery, which tells the receiver how far its log must reach. Appends to
-    /// members that have acknowledged their fence omit it, so that those appends can share one encoding.
+    private func raiseFence(of member: MemberID, to fence: EntryID) {
+        if fences[member]?.precedes(fence) ?? true { fences[member] = fence }
+    }
+
+    /// Adds the receiver's last fence or floor, which tells the receiver how far its log must reach. Appends to members
+    /// that have acknowledged that entry omit it, so that those appends can share one encoding.
     func stampFence(_ message: inout Message) {
         guard let fence = fences[message.to] else { return }
 

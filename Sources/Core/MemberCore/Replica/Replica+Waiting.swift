@@ -59,12 +59,13 @@ extension Replica {
     /// Proposes a membership change, or holds it until that is possible. A change is never forwarded, because it was
     /// checked against this leader's view of the cluster.
     func propose(_ change: HeldProposals.Change) {
+        var change = change
         do throws(ProposalError) {
             guard raft.role == .leader else { throw .notLeader }
+            try recordFloor(before: &change)
             let entry = try raft.proposeConfigurationChange(change.change, kind: change.kind, payload: change.payload)
             submittedChanges.append((change.id, entry.index, entry.term))
         } catch {
-            var change = change
             change.reason = error
             let isKept = error.isTemporary && held.hold(change)
             if !isKept { dropped.append((change.id, error)) }

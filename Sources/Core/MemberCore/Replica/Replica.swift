@@ -73,7 +73,7 @@ package final class Replica {
     /// True if this process has begun a recovery or was told to accept a loss. `loss(provenBy:)` then reports nothing.
     var knowsOfLoss = false
     var acceptance: LossAcceptance?
-    /// The fence of each member's last recovery, in the store or in the log.
+    /// The fence of each member's last recovery, or the floor of its last move, in the store or in the log.
     var fences: [MemberID: EntryID] = [:]
 
     /// - Parameters:
