@@ -95,8 +95,7 @@ final class ManagedHost {
 
     func kill() { process = nil }
 
-    /// Stops the member with SIGTERM, so that it stores all that it has applied. After `kill`, it may not know that its
-    /// last entry was committed.
+    /// Stops the member with SIGTERM, so that it stores all that it has applied.
     func stop() async throws {
         process?.signal(SIGTERM)
         try await eventually("\(name) stops") { !isRunning }
@@ -118,8 +117,8 @@ final class ManagedHost {
     }
 
     /// Stops both members, and gives their next starts each other's ports.
-    func swapPorts(with other: ManagedHost) async throws {
-        for host in [self, other] { try await host.stop() }
+    func swapPorts(with other: ManagedHost) {
+        for host in [self, other] { host.kill() }
         swap(&port, &other.port)
     }
 

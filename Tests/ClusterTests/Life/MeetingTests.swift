@@ -71,7 +71,7 @@ extension ClusterTests {
         @Test("two members that have received each other's addresses record them")
         func swappedAddresses() async throws {
             let (first, second) = try await pair()
-            try await first.swapPorts(with: second)
+            first.swapPorts(with: second)
             for host in [first, second] { try host.launch([]) }
             try await eventually("both have their new URLs") {
                 let list = try await first.run("member list --command-timeout=3s").output

@@ -39,7 +39,7 @@ extension ClusterTests {
         func oldMachineStartsFirst() async throws {
             let (a, b, old) = try await cluster()
             let new = try await moveToNewMachine(old, seenBy: [a, b])
-            for host in [a, b, new] { try await host.stop() }
+            for host in [a, b, new] { host.kill() }
 
             try await launchWithoutPeers(old)
             try await launchWithoutPeers(new)
@@ -54,9 +54,7 @@ extension ClusterTests {
         func oldDiskDoesNotVote() async throws {
             let (a, b, old) = try await cluster()
             let new = try await moveToNewMachine(old, seenBy: [a, b])
-
-            // Only a member that has stored the move can expose the old disk.
-            try await b.stop()
+            b.kill()
             try await write("late", at: a)
             for host in [a, new] { host.kill() }
 
@@ -101,7 +99,7 @@ extension ClusterTests {
 
             // The second round returns to the first address.
             for _ in 0..<2 {
-                try await c.swapPorts(with: spare)
+                c.swapPorts(with: spare)
                 try await c.start()
                 try await waitUntilRecorded(c, by: [a, b, c])
                 expectQuiet([a, b, c])
@@ -111,7 +109,7 @@ extension ClusterTests {
                 expectQuiet([a, b, c])
             }
 
-            try await b.swapPorts(with: c)
+            b.swapPorts(with: c)
             for host in [b, c] { try host.launch([]) }
             for host in [b, c] { try await waitUntilRecorded(host, by: [a, b, c]) }
             expectQuiet([a, b, c])
@@ -146,7 +144,7 @@ extension ClusterTests {
                 expectQuiet([c])
             }
 
-            try await c.swapPorts(with: target)
+            c.swapPorts(with: target)
             try await c.start()
             try await waitUntilRecorded(c, by: [a, b, c])
             expectQuiet([a, b, c])

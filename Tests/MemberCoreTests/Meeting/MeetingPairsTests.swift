@@ -50,7 +50,7 @@ import Testing
 
     // MARK: Who dials whom
 
-    /// What the two conclude if `caller` can dial `callee`, as `IdentityMonitor` carries it out.
+    /// What the two conclude if `caller` can dial `callee`, as `IdentityTurn` carries it out.
     private struct Visit {
         var atCaller: Meeting?
         var atCallee: Meeting?
@@ -175,7 +175,7 @@ import Testing
                 for leader in [first.id, second.id, .none] {
                     let one = RunningMember(ahead, first, leader: first.id, process: 1)
                     let other = RunningMember(behind, second, leader: leader, process: 2)
-                    // Leaders that differ while the members do are what `IdentityMonitor` waits out.
+                    // Leaders that differ while the members do are what `IdentityTurn` waits out.
                     if leader == second.id, ahead.cluster.members != behind.cluster.members { continue }
                     for visit in [Visit(by: one, at: other, Rules()), Visit(by: other, at: one, Rules())] {
                         #expect(

@@ -29,7 +29,7 @@ package struct Membership: Sendable, Equatable {
     package var owner: WALMetadata { WALMetadata(clusterID: clusterID, memberID: memberID) }
 
     /// Returns no URLs for a member that is not listed.
-    func peerURLs(of id: MemberID) -> [String] { members.first { $0.id == id }?.peerURLs ?? [] }
+    package func peerURLs(of id: MemberID) -> [String] { members.first { $0.id == id }?.peerURLs ?? [] }
 
     /// Returns whether the other cluster has this one's ID, and is not known to come from a separate bootstrap.
     package func sharesHistory(with other: Membership) -> Bool {
@@ -167,6 +167,13 @@ package struct StartFacts: Sendable, Equatable {
         package var predatesMove = false
 
         package init() {}
+
+        /// Records the result of `StartQuestion.ownAddress`.
+        package mutating func note(_ survey: AddressSurvey, isLocal: (String) -> Bool) {
+            ownAddress = if survey.isAddressTaken { .answered } else { .silent }
+            recordedURLs = survey.recordedURLs
+            predatesMove = survey.predatesMove(isLocal: isLocal)
+        }
     }
 
     /// Why the member that ran before in this process has stopped.

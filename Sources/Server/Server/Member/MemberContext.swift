@@ -13,6 +13,7 @@ final class MemberContext: Sendable {
     let inboxes: Inboxes
     let status: MemberStatus
     let metrics: ServerMetrics
+    let identity: ProcessIdentity
     let alarms: AlarmProposals
     let logger: Logger
     let logQueue: LogQueue
@@ -36,6 +37,7 @@ final class MemberContext: Sendable {
         stateMachine = core.stateMachine
         status = MemberStatus(applied: AppliedStatus(AppliedView(core.stateMachine)))
         metrics = restartState.ports.metrics
+        identity = restartState.identity
         alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
         failStop = FailStop(configuration, log: logQueue)
         readers = ReaderPools(store: core.stateMachine.store, failStop: failStop)

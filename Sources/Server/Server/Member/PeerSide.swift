@@ -29,8 +29,6 @@ final class PeerSide: PeerDelegate {
     /// This process's nonce. A leader proves that it is genuine by echoing the nonce.
     private let nonce: UInt64
     private let inboxes: Inboxes
-    /// The only members that a joining member knows before its snapshot.
-    private let initialMembers: [ClusterMember]
     private let logger: Logger
     private let requestRestart: @Sendable (RestartReason) -> Void
     private let consistency: ConsistencyCheck
@@ -58,7 +56,6 @@ final class PeerSide: PeerDelegate {
         backend = opened.backend
         backups = context.metrics.backups
         consistency = ConsistencyCheck(context, repair: repair)
-        initialMembers = opened.core.recovery.firstMembers
         nonce = opened.options.replica.nonce
         self.repair = repair
         identityMonitor = IdentityMonitor(context, opened, group: timers)
@@ -105,10 +102,10 @@ final class PeerSide: PeerDelegate {
     /// - Parameter listed: the members according to another member, which may have applied more changes.
     func publishMembers(to network: PeerNetwork, listed: [ClusterMember] = []) {
         laterMembers.withLock { later in
-            let state = stateMachine.published.withLock { $0 }
-            var members = state.members.isEmpty ? initialMembers : state.members
+            let own: MemberIntroduction = identityMonitor.introduction
+            var members = own.cluster.members
             let known = members.count
-            for member in listed + later where !state.removed.contains(member.id) {
+            for member in listed + later where !own.removed.contains(member.id) {
                 if !members.contains(where: { $0.id == member.id }) { members.append(member) }
             }
             later = Array(members[known...])
@@ -196,8 +193,7 @@ final class PeerSide: PeerDelegate {
 
     func disconnected(_ member: MemberID) {
         inboxes.replica.push(.disconnected(member))
-        identityMonitor.duplicates.disconnected(member)
-        identityMonitor.connectionBroke()
+        identityMonitor.handle(.disconnected(member))
     }
 
     func snapshotSent(to member: MemberID, succeeded: Bool) {
@@ -221,7 +217,7 @@ final class PeerSide: PeerDelegate {
         identityMonitor.introduction.ends(Ancestor.history(clusterID: clusterID, bootstrap: bootstrap))
     }
 
-    func peerWasRestored(_ member: MemberID) { identityMonitor.peerWasRestored(member) }
+    func peerWasRestored(_ member: MemberID) { identityMonitor.handle(.peerRestored(member)) }
 
     func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
         identityMonitor.respond(body, isAnonymous ? .anonymous : .called, from: address)
@@ -230,7 +226,7 @@ final class PeerSide: PeerDelegate {
     func called(by caller: PeerCaller) { identityMonitor.called(by: caller) }
 
     func refusal(of member: MemberID, recordedAt url: String) -> RPCStatus? {
-        identityMonitor.duplicates.refusal(of: member, recordedAt: url)
+        identityMonitor.refusal(of: member, recordedAt: url)
     }
 
     func mayLend(to member: MemberID) -> Bool { identityMonitor.mayLend(to: member) }
@@ -245,10 +241,7 @@ final class PeerSide: PeerDelegate {
         stateMachine.published.withLock { $0.members.contains { $0.key == digest } }
     }
 
-    func membersBytes() -> Bytes {
-        let members = stateMachine.published.withLock { $0.members }
-        return MemberList.encode(members.isEmpty ? initialMembers : members)
-    }
+    func membersBytes() -> Bytes { MemberList.encode(identityMonitor.introduction.cluster.members) }
 
     // MARK: Snapshots
 

@@ -11,25 +11,19 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// Detects that this member is a stale copy, was removed or replaced, or belongs to a cluster that has split.
-///
-/// In periodic rounds, the monitor exchanges introductions with the processes at the recorded peer URLs. It does the
-/// same with every process that calls. `Meeting` compares the two introductions, and the monitor restarts the member or
-/// reports the split. Any thread may use it.
-final class IdentityMonitor: Sendable {
-    /// The least time between two rounds.
-    private static let pauseMin = TimeAmount.seconds(1)
-    /// The time between two rounds in the first minute, and while a split is suspected.
-    private static let busyInterval = TimeAmount.seconds(5)
-    private static let busyTime = TimeAmount.seconds(60)
-    /// The time between two rounds otherwise. It is short enough for a split to be confirmed within a minute.
-    private static let quietInterval = TimeAmount.seconds(20)
+/// The `IdentityTurn` of a process. It outlives the restarts of the member.
+final class ProcessIdentity: Sendable {
+    let turn = Mutex(IdentityTurn())
+}
 
+/// Runs `IdentityTurn` for one run of the member: passes it the events of the peer network, and executes its actions.
+/// It decides nothing. Any thread may use it.
+final class IdentityMonitor: Sendable {
     private struct Running {
         let rounds: Task<Void, Never>
         let network: PeerNetwork
-        /// Passes on the members that another member of this cluster lists.
-        let learn: @Sendable ([ClusterMember]) -> Void
+        /// Executes `IdentityAction.updateAddresses`.
+        let updateAddresses: @Sendable ([ClusterMember]) -> Void
     }
 
     private let context: MemberContext
@@ -39,26 +33,33 @@ final class IdentityMonitor: Sendable {
     /// True if this member was restored while the old cluster may keep running.
     private let isBeside: Bool
     private let questions: PeerQuestions
-    private let checks: PacedChecks<StartQuestion>
-    let duplicates: DuplicateMonitor
-    /// The peer URLs that are known to lead to this process. The rounds do not dial them.
-    private let ownURLs: Mutex<Set<String>>
+    /// Nil after `stop`, so that a late response does not reach the next run's turn.
     private let running = Mutex<Running?>(nil)
 
     init(_ context: MemberContext, _ opened: OpenedMember, group: any EventLoopGroup) {
+        let configuration: ServerConfiguration = context.configuration
         self.context = context
         recovery = opened.core.recovery
         ancestors = opened.ancestors
         isBeside = opened.isBeside
-        ownURLs = Mutex(Set(context.configuration.listenPeerURLs.map(\.description)))
         questions = PeerQuestions(
-            configuration: context.configuration, tls: context.flags.peerTLS, group: group, logger: context.logger)
-        checks = PacedChecks(context.inboxes)
-        duplicates = DuplicateMonitor(context, opened, questions: questions)
+            configuration: configuration, tls: context.flags.peerTLS, group: group, logger: context.logger)
+
+        var options: IdentityTurn.Options = opened.identity
+        options.hasJoinTokens = configuration.pki != nil
+        options.electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
+        options.listenURLs = configuration.listenPeerURLs.map(\.description)
+        options.isLocal = { configuration.isLocalPeerURL($0) }
+        options.identifiesMember = { (try? ServerURL($0))?.isDefaultPeerURL == false }
+        context.identity.turn.withLock { $0.begin(options, now: Self.now) }
     }
 
+    private static var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
+
     /// This member's current description of itself.
-    var introduction: MemberIntroduction {
+    var introduction: MemberIntroduction { context.identity.turn.withLock { $0.introduction(applied) } }
+
+    private var applied: MemberIntroduction {
         let machine = context.stateMachine
         let raft = context.status.raft
         // These two values are read before the members, so that the list of members is at least as recent.
@@ -90,21 +91,9 @@ final class IdentityMonitor: Sendable {
     }
 
     /// Starts the periodic rounds. Call it before the network listens.
-    func start(_ peers: PeerNetwork, learn: @escaping @Sendable ([ClusterMember]) -> Void) {
-        let rounds = Task { [self] in
-            let quietAt: NIODeadline = .now() + Self.busyTime
-            var pause: TimeAmount = Self.pauseMin
-            while (try? await Task.pause(for: .nanoseconds(pause.nanoseconds))) != nil, !Task.isCancelled {
-                let began: NIODeadline = .now()
-                await meetAll(peers)
-
-                let isBusy: Bool = began < quietAt || context.metrics.start.suspectsSplit
-                let next: NIODeadline = began + (isBusy ? Self.busyInterval : Self.quietInterval)
-                pause = max(Self.pauseMin, next - .now())
-            }
-        }
-
-        running.withLock { $0 = Running(rounds: rounds, network: peers, learn: learn) }
+    func start(_ peers: PeerNetwork, updateAddresses: @escaping @Sendable ([ClusterMember]) -> Void) {
+        let rounds = Task { await runRounds(peers) }
+        running.withLock { $0 = Running(rounds: rounds, network: peers, updateAddresses: updateAddresses) }
     }
 
     /// Returns when the rounds have ended. The network must have stopped, which ends their calls.
@@ -114,192 +103,153 @@ final class IdentityMonitor: Sendable {
         await rounds?.value
     }
 
-    /// Returns whether this member may open a connection for the use of a peer that cannot dial it. See
-    /// `DuplicateMonitor.mayLend` for why that can be unsafe.
-    func mayLend(to peer: MemberID) -> Bool {
-        guard let network = running.withLock({ $0?.network }) else { return false }
-        return duplicates.mayLend(to: peer, over: network, as: introduction)
+    // MARK: Events
+
+    /// Runs the turn, and starts its actions without waiting for the network.
+    @discardableResult
+    func handle(_ event: IdentityEvent) -> [IdentityAction] {
+        let actions: [IdentityAction] = step(event)
+        if !actions.isEmpty { Task { await execute(actions) } }
+        return actions
     }
 
-    // MARK: Callers
+    /// Returns whether this member may open a connection for the use of a peer that cannot dial it.
+    func mayLend(to peer: MemberID) -> Bool {
+        let isRepairing: Bool = context.status.raft.peerRepairs.withLock { $0[peer] != nil }
+        for case .lend in handle(.borrower(peer, isRepairing: isRepairing)) { return true }
+        return false
+    }
 
     /// Notes a member of any cluster that opens its stream of messages.
     func called(by caller: PeerCaller) {
         let theirs = Membership(
             clusterID: caller.clusterID, memberID: caller.member, bootstrap: caller.bootstrap, members: [])
-        if !introduction.cluster.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
-        callBack(theirs, at: caller.urls.map(\.description), expected: caller.called)
+        if !applied.cluster.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
+        handle(.caller(theirs, urls: caller.urls.map(\.description), expected: caller.called))
     }
 
-    /// Responds to another member's introduction with this member's. A caller without a certificate is refused unless
-    /// its cluster is related to this one.
+    /// Responds to another member's introduction with this member's.
     ///
     /// - Parameter isLinked: true if the caller regards this member as its peer.
-    func respond(_ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false) -> Result<
-        Bytes, RPCStatus
-    > {
+    func respond(
+        _ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false
+    ) -> Result<Bytes, RPCStatus> {
         guard let other = MemberIntroduction(decoding: body) else {
             return .failure(RPCStatus(.invalidArgument, "not a call of a member"))
         }
-
-        let urls: [String] = other.cluster.own?.peerURLs ?? []
-        let own: MemberIntroduction = introduction
-        var location: String = urls.first ?? "an unknown address"
-        // A copy of this member names this member's own URL, so only its source address identifies it.
-        if let address, own.cluster.own?.peerURLs.contains(location) == true { location = address }
-
-        if handleIntroduction(other, at: location, contact) == .strangers, contact == .anonymous {
+        for case .refuseCaller in handle(.introduction(other, contact, sourceAddress: address)) {
             return .failure(RPCStatus(.permissionDenied, "the caller has no certificate"))
         }
 
-        if contact != .anonymous { duplicates.checkCaller(other, at: own) }
-        if isLinked { callBack(other.cluster, at: urls, expected: own.cluster.memberID) }
+        let own: MemberIntroduction = introduction
+        if isLinked {
+            handle(.caller(other.cluster, urls: other.cluster.own?.peerURLs ?? [], expected: own.cluster.memberID))
+        }
         return .success(own.encoded)
     }
 
-    /// Dials the URLs of an unknown caller, because a caller's own claim is not enough to stop a member. This is needed
-    /// only if this member runs alone and may be stale, or if it may have missed the addition of its leader.
-    private func callBack(_ caller: Membership, at urls: [String], expected: MemberID) {
-        let own: MemberIntroduction = introduction
-        let isPeer: Bool =
-            caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
-        guard !isPeer, own.isAlone || !own.knowsLeader else { return }
+    /// Returns the error for a caller that is shut out, or nil. See `PeerDelegate.refusal(of:recordedAt:)`.
+    func refusal(of member: MemberID, recordedAt url: String) -> RPCStatus? {
+        let turn: IdentityTurn = context.identity.turn.withLock { $0 }
+        var recorded: [String] { introduction.cluster.peerURLs(of: member) }
+        guard turn.refuses(member, callingFrom: url, recordedAt: recorded, now: Self.now) else { return nil }
 
-        checks.run(.callers) { [self] in
-            for url in urls where await dial(url, expected: expected) { return }
+        return RPCStatus(
+            .failedPrecondition,
+            "member \(member) has moved to \(recorded.joined(separator: ",")) and runs there: stop its old machine")
+    }
+
+    private func runRounds(_ peers: PeerNetwork) async {
+        while true {
+            let now: UInt64 = Self.now
+            let next: UInt64 = context.identity.turn.withLock { $0.nextRound(now: now) }
+            try? await Task.pause(for: .nanoseconds(Int64(next - now)))
+            if Task.isCancelled { return }
+
+            let round = IdentityEvent.round(
+                linked: peers.statuses().filter(\.isConnected).map(\.member),
+                former: FormerPeers.urls(in: context.configuration.directory.log, SystemFileSystem()),
+                lastIndex: LogIndex(context.status.raft.lastIndex.load(ordering: .relaxed)))
+            await execute(step(round))
         }
     }
 
-    /// Checks which process responds at this member's recorded URLs. Two processes with one member ID break each
-    /// other's connections, and the process that is not at the recorded address must stop.
-    func connectionBroke() {
-        checks.run(.ownAddress) { [self] in
-            for url in introduction.cluster.own?.peerURLs ?? [] where await dial(url) { return }
+    private func step(_ event: IdentityEvent) -> [IdentityAction] {
+        context.identity.turn.withLock { turn in
+            guard running.withLock({ $0 != nil }) else { return [] }
+
+            let actions: [IdentityAction] = turn.step(event, applied: applied, now: Self.now)
+            context.metrics.start.show(turn.confirmedRivals)
+            return actions
         }
     }
 
-    /// Handles a peer that refuses this member because the peer was restored. Release 0.5 reveals its ancestors only
-    /// through this refusal. The link has already verified the peer's key at its URL.
-    func peerWasRestored(_ id: MemberID) {
-        let own: MemberIntroduction = introduction
-        guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
-            return
-        }
+    // MARK: Actions
 
-        var other = MemberIntroduction(Membership(clusterID: 0, memberID: id, members: []))
-        other.ancestors = [own.history]
-        handleIntroduction(other, at: url, .dialled(url, key: member.key, expected: .none))
-    }
-
-    // MARK: Rounds
-
-    /// Exchanges introductions with the peers, with any process at this member's own URLs, and with the members from
-    /// before a restore or `--force-new-cluster`.
-    private func meetAll(_ peers: PeerNetwork) async {
-        let cluster: Membership = introduction.cluster
-        let linked: [MemberID] = peers.statuses().filter(\.isConnected).map(\.member)
-        let recorded: [String] = cluster.members.flatMap(\.peerURLs)
-        let former: [String] = FormerPeers.urls(in: context.configuration.directory.log, SystemFileSystem())
-        let urls: [String] =
-            cluster.members.filter { !linked.contains($0.id) }.flatMap(\.peerURLs)
-            + former.filter { !recorded.contains($0) }
-        let known: Set<String> = ownURLs.withLock { $0 }
+    /// Executes the actions concurrently. Returns when the turn has their results.
+    private func execute(_ actions: [IdentityAction]) async {
+        guard !context.inboxes.isStopping.load(ordering: .acquiring) else { return }
 
         await withDiscardingTaskGroup { tasks in
-            for member in cluster.members where linked.contains(member.id) {
-                tasks.addTask { await self.meet(member, over: peers) }
-            }
-            for url in urls where !known.contains(url) {
-                // Every member that expects no peers has the default URL, so that URL identifies no member.
-                guard (try? ServerURL(url))?.isDefaultPeerURL == false else { continue }
-                tasks.addTask { await self.dial(url, isFormer: !recorded.contains(url)) }
+            for action in actions {
+                tasks.addTask {
+                    if let result = await self.execute(action) { self.handle(result) }
+                }
             }
         }
     }
 
-    private func meet(_ member: ClusterMember, over peers: PeerNetwork) async {
-        let response: Bytes? = try? await peers.call(
-            to: member.id, method: PeerCallKind.meet.number, body: introduction.encoded,
-            timeout: PeerQuestions.joinTimeout)
-        guard let other = response.flatMap(MemberIntroduction.init(decoding:)) else { return }
-
-        duplicates.checkResponse(other, to: introduction)
-        if handleIntroduction(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
-    }
-
-    /// Exchanges introductions with the process at a URL. Returns whether a member has responded.
-    ///
-    /// - Parameters:
-    ///   - expected: the member that the other process has tried to reach at this member's address, or `.none`.
-    ///   - isFormer: true if the URL is that of a former peer. With join tokens, it is dialled without certificates,
-    ///     because a failed handshake would keep an empty member there from bootstrapping a cluster.
-    @discardableResult
-    private func dial(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
-        let found = await questions.meet(at: url, as: introduction, expected: expected, isAnonymous: isFormer)
-        guard let (other, contact) = found else { return false }
-
-        if other.process == MemberIntroduction.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
-        if contact.isDialled { duplicates.checkResponse(other, to: introduction) }
-        if handleIntroduction(other, at: url, contact) == .together { learnMembers(of: other) }
-        return true
-    }
-
-    // MARK: Verdicts
-
-    /// Acts on another member's introduction. This member's own is built only now, so that it is not the older one.
-    @discardableResult
-    private func handleIntroduction(_ other: MemberIntroduction, at location: String, _ contact: Meeting.Contact)
-        -> Meeting
-    {
-        let own: MemberIntroduction = introduction
-        let meeting: Meeting = .between(own, and: other, contact)
-        if meeting == .together, contact != .anonymous { duplicates.compare(own, with: other) }
-
-        switch meeting {
-        case .givesWay(.copy): duplicates.checkAddress(of: own)
-        case .givesWay(.removed): context.requestRestart(.calledRemoved)
-        case .givesWay(.superseded): context.requestRestart(.superseded)
-        case .givesWay(.outgrown): context.requestRestart(.outgrown)
-        case .givesWay(.displaced(let cluster)): context.requestRestart(.met(cluster))
-        case .split(let kinship): report(other, kinship, at: location)
-        case .together, .strangers, .apart:
-            // A caller can name any URL, so an unrelated caller cannot clear the suspicion of a split.
-            if meeting != .strangers || contact.isDialled { context.metrics.start.forgetRival(at: location) }
+    /// Returns the result of an action that uses the network.
+    private func execute(_ action: IdentityAction) async -> IdentityEvent? {
+        switch action {
+        case .dial(let dial):
+            let response = await questions.meet(
+                at: dial.url, as: introduction, expected: dial.expected, isAnonymous: dial.isFormer)
+            return .dialled(dial, response)
+        case .call(let call): return .called(call, await response(of: call.peer))
+        case .survey(let survey): return .surveyed(await questions.complete(survey, timeout: PeerQuestions.joinTimeout))
+        case .updateAddresses(let listed): running.withLock { $0 }?.updateAddresses(listed)
+        case .restart(let predatesMove, let recordedURLs):
+            context.logger.warning(
+                "this member's recorded peer URL does not lead to this process: restarting to check it",
+                metadata: ["recorded": .list(recordedURLs)])
+            context.requestRestart(.addressInDoubt(predatesMove: predatesMove))
+        case .giveWay(.removed): context.requestRestart(.calledRemoved)
+        case .giveWay(.superseded): context.requestRestart(.superseded)
+        case .giveWay(.outgrown): context.requestRestart(.outgrown)
+        case .giveWay(.displaced(let cluster)): context.requestRestart(.met(cluster))
+        case .giveWay(.copy): invariantFailed("a member gives way to a copy without a survey")
+        case .reportOldMachine(let machine, let holderURL): report(machine, holderURL: holderURL)
+        case .reportRival(let rival):
+            context.logger.error(
+                "another cluster that descends from the same data serves too: `martletctl doctor` says what to do",
+                metadata: ["name": "\(rival.name)", "at": "\(rival.location)", "it-is": "\(rival.relation.rawValue)"])
+        // The event's sender has acted on these.
+        case .lend, .refuseCaller: break
         }
-        return meeting
+        return nil
     }
 
-    /// Adopts a peer's list of members. A member that has missed the addition of its leader cannot respond to it, and
-    /// would never catch up. With join tokens, `MemberUpkeep` does this instead, because only a member with a recorded
-    /// key can vouch for the keys of others.
-    private func learnMembers(of peer: MemberIntroduction) {
-        let own: MemberIntroduction = introduction
-        guard context.configuration.pki == nil, !own.knowsLeader, !own.cluster.others.isEmpty,
-            peer.cluster.members.contains(where: { $0.id == own.cluster.memberID })
-        else { return }
+    private func response(of peer: MemberID) async -> IdentityCall.Response {
+        guard let network = running.withLock({ $0?.network }) else { return .failed }
 
-        running.withLock { $0 }?.learn(peer.cluster.members)
+        do throws(RPCStatus) {
+            let body: Bytes = try await network.call(
+                to: peer, method: PeerCallKind.meet.number, body: introduction.encoded,
+                timeout: PeerQuestions.joinTimeout)
+            return MemberIntroduction(decoding: body).map { .introduction($0) } ?? .failed
+        } catch {
+            if error.code == .unimplemented { return .unsupported }
+            return .failed
+        }
     }
 
-    private func report(_ other: MemberIntroduction, _ kinship: Meeting.ClusterRelation, at location: String) {
-        let name: String = other.cluster.own?.name.nonEmpty ?? "member \(other.cluster.memberID)"
-        let rival = SplitClusterMember(name: name, place: location, kinship: kinship.rawValue)
+    private func report(_ machine: OldMachine, holderURL: String) {
+        let duplicate = DuplicateMember(id: "\(machine.member)", formerURL: machine.formerURL, recordedURL: holderURL)
+        guard context.metrics.start.noteDuplicate(duplicate) else { return }
 
-        // Members of one cluster can name different leaders until the election timer of the stale member expires.
-        let patience = TimeAmount.milliseconds(3 * Int64(max(1000, context.configuration.electionMilliseconds)))
-        guard context.metrics.start.noteRival(rival, confirmedAfter: patience) else { return }
-
-        context.logger.error(
-            "another cluster that descends from the same data serves too: `martletctl doctor` says what to do",
-            metadata: ["name": "\(rival.name)", "at": "\(rival.place)", "it-is": "\(rival.kinship)"])
+        context.logger.warning(
+            "a member that has moved was also started on its old machine, which is shut out",
+            metadata: ["member-id": "\(duplicate.id)", "old": "\(duplicate.formerURL)", "recorded": "\(holderURL)"])
     }
-}
-
-extension MemberIntroduction {
-    /// Whether the leader is among the known members. It is not if this member has missed the leader's addition.
-    fileprivate var knowsLeader: Bool { cluster.members.contains { $0.id == leader } }
-}
-
-extension Meeting.Contact {
-    fileprivate var isDialled: Bool { if case .dialled = self { true } else { false } }
 }

@@ -24,6 +24,7 @@ final class ReplicaThread {
     private let previous: PreviousPrefetch
     private let status: MemberStatus
     private let metrics: ServerMetrics
+    private let identity: ProcessIdentity
     private let remedies: Remedies
     private let logger: Logger
     private let failStop: FailStop
@@ -48,6 +49,7 @@ final class ReplicaThread {
         previous = PreviousPrefetch(store: core.store, pool: context.readers.ahead)
         status = context.status
         metrics = context.metrics
+        identity = context.identity
         remedies = configuration.remedies
         logger = context.logger
         failStop = context.failStop
@@ -86,7 +88,10 @@ final class ReplicaThread {
     private func step(_ events: [ReplicaEvent]) {
         turn.step(events, now: clock.now(), view: view, into: &actions)
 
-        if status.raft.publish(actions.published) { metrics.leaderChanges.add() }
+        if status.raft.publish(actions.published) {
+            metrics.leaderChanges.add()
+            identity.turn.withLock { $0.noteLeader() }
+        }
         if actions.published.refusesClients, status.applied.refuseClients() { inboxes.tellLoopsOfMember() }
         if let indexes = actions.matchIndexes {
             status.raft.recoveringPeers.withLock { $0 = actions.recoveringMembers }

@@ -12,8 +12,6 @@ struct OpenedMember {
     let ancestors: [UInt64]
     /// True if this member was restored while the old cluster may keep running; see `StartMarker.beside`.
     let isBeside: Bool
-    /// The member's peer URLs according to its store and log. See `StartFacts.storedAddress`.
-    let storedAddress: AddressRecord?
-    /// See `StartFacts.canBeginRecovery`.
-    let canBeginRecovery: Bool
+    /// What the start has found out about the addresses in the store and the log.
+    let identity: IdentityTurn.Options
 }

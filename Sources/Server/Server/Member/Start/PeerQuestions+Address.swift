@@ -3,7 +3,7 @@ import MartletStateMachine
 import MartletTransport
 import NIOCore
 
-/// The network calls that supply `AddressSurvey` and `OldMachine` with introductions.
+/// The network calls that supply `AddressSurvey` with introductions.
 extension PeerQuestions {
     /// Dials this member's own URLs and its peers, and then any other URL that they record for it.
     func complete(_ survey: AddressSurvey, timeout: TimeAmount) async -> AddressSurvey {
@@ -18,7 +18,7 @@ extension PeerQuestions {
     }
 
     /// Returns the introduction of the process at a URL; nil if none responds, or if its certificate is not trusted.
-    func trustedIntroduction(
+    private func trustedIntroduction(
         at url: String, as own: MemberIntroduction, timeout: TimeAmount
     ) async -> MemberIntroduction? {
         guard let (other, contact) = await meet(at: url, as: own, timeout: timeout), contact != .anonymous else {

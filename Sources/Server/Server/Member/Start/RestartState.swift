@@ -16,6 +16,7 @@ package struct RestartState {
 
     let flags: CheckedFlags
     let ports: ClientPorts
+    var identity = ProcessIdentity()
     /// Why the member has stopped.
     var life = StartFacts.PreviousRun.none
     /// The log fields that describe the snapshot which the member has received.

@@ -159,9 +159,7 @@ final class StartSteps {
             await questions.complete(AddressSurvey(own), timeout: timeout)
         }
 
-        start.facts.peers.ownAddress = survey.isAddressTaken ? .answered : .silent
-        start.facts.peers.recordedURLs = survey.recordedURLs
-        start.facts.peers.predatesMove = survey.predatesMove(isLocal: configuration.isLocalPeerURL)
+        start.facts.peers.note(survey, isLocal: configuration.isLocalPeerURL)
     }
 
     private func note(_ cluster: Membership, countsRepair: Bool) throws {
@@ -204,7 +202,7 @@ final class StartSteps {
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
             ancestors: restored.map(\.history) + ended.map(\.history),
             isBeside: start.facts.disk?.markers.contains(.beside) == true,
-            storedAddress: start.facts.storedAddress, canBeginRecovery: start.facts.canBeginRecovery)
+            identity: IdentityTurn.Options(start.facts))
     }
 
     // MARK: The log

@@ -1,3 +1,4 @@
+import MartletMemberCore
 import MartletDiagnosis
 import MartletPeers
 import MartletPrimitives
@@ -18,58 +19,27 @@ final class StartNotes: Sendable {
         let expiresAt: NIODeadline
     }
 
-    /// How long a rival is remembered. A member that suspects a split checks again within seconds.
-    private static let rivalTime = TimeAmount.seconds(30)
-    private static let rivalsMax = 8
-
-    private struct Sighting {
-        var rival: SplitClusterMember
-        let firstAt: NIODeadline
-        var expiresAt: NIODeadline
-        var isConfirmed = false
-    }
-
     private struct Duplicate {
         let member: DuplicateMember
         let expiresAt: NIODeadline
     }
 
     private let duplicates = Mutex<[Duplicate]>([])
-    private let sightings = Mutex<[Sighting]>([])
+    private let rivals = Mutex<[Rival]>([])
     private let decided = Mutex(StartReport())
     private let strangers = Mutex<[Stranger]>([])
 
     var report: StartReport {
         var report: StartReport = decided.withLock { $0 }
         report.strangers = strangers.withLock { $0 }.filter { .now() < $0.expiresAt }.map(\.description).sorted()
-        report.rivals = sightings.withLock { $0 }.filter { $0.isConfirmed && .now() < $0.expiresAt }.map(\.rival)
+        report.rivals = rivals.withLock { $0 }.filter { NIODeadline.now().uptimeNanoseconds < $0.expiresAt }.map {
+            SplitClusterMember(name: $0.name, place: $0.location, kinship: $0.relation.rawValue)
+        }
         report.duplicates = duplicates.withLock { $0 }.filter { .now() < $0.expiresAt }.map(\.member)
         return report
     }
 
-    var suspectsSplit: Bool { sightings.withLock { $0.contains { .now() < $0.expiresAt } } }
-
-    /// Notes a rival, which is reported once it is seen again after `delay`. Returns true at that moment.
-    func noteRival(_ rival: SplitClusterMember, confirmedAfter delay: TimeAmount) -> Bool {
-        let now: NIODeadline = .now()
-        return sightings.withLock { sightings in
-            sightings.removeAll { now >= $0.expiresAt }
-            guard let position = sightings.firstIndex(where: { $0.rival.place == rival.place }) else {
-                guard sightings.count < Self.rivalsMax else { return false }
-                sightings.append(Sighting(rival: rival, firstAt: now, expiresAt: now + Self.rivalTime))
-                return false
-            }
-
-            sightings[position].rival = rival
-            sightings[position].expiresAt = now + Self.rivalTime
-
-            guard !sightings[position].isConfirmed, now >= sightings[position].firstAt + delay else { return false }
-            sightings[position].isConfirmed = true
-            return true
-        }
-    }
-
-    func forgetRival(at place: String) { sightings.withLock { $0.removeAll { $0.rival.place == place } } }
+    func show(_ confirmed: [Rival]) { rivals.withLock { $0 = confirmed } }
 
     /// Returns true if the member was not being reported yet.
     func noteDuplicate(_ member: DuplicateMember) -> Bool {
