@@ -421,7 +421,7 @@ let package = Package(
         tests(
             "SimulatorTests",
             [
-                "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses", "MartletSimulator",
+                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses", "MartletSimulator",
                 "MartletStateMachine",
             ]),
         tests(

@@ -37,6 +37,12 @@ import Testing
         #expect(report.violation == nil, "\(report.failureText ?? "")")
     }
 
+    @Test(arguments: fixedSeeds) func fixedSeedWithMoves(_ seed: UInt64) {
+        let report = SimulationThread.run(SimulationOptions(seed: seed, steps: 100, moves: true))
+        #expect(report.violation == nil, "\(report.failureText ?? "")")
+        #expect(report.counters.moves > 0)
+    }
+
     @Test(arguments: [1, 2, 3, 4, 5]) func everySizeOfCluster(_ members: Int) {
         let report = SimulationThread.run(SimulationOptions(seed: 4711, members: members, steps: 6000))
         #expect(report.violation == nil, "\(report.failureText ?? "")")

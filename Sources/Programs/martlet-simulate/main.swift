@@ -19,6 +19,7 @@ struct MartletSimulate: ParsableCommand {
     @Option(help: "Run the seeds A..B, or with A.. all seeds from A on.") var seeds: String?
     @Option(help: "Events of the safety phase.") var steps = 12_000
     @Option(help: "Members at the start, 1 to 5. By default the seed decides.") var members: Int?
+    @Flag(help: "End each run with a move to other machines.") var moves = false
     @Flag(help: "Print every event.") var trace = false
     @Option(help: "Plant this bug, which a checker must find.") var bug: String?
     @Flag(help: "Simulate only the backups. Otherwise each seed runs a cluster, and then the backups.")
@@ -48,7 +49,7 @@ struct MartletSimulate: ParsableCommand {
 
     private func options(_ seed: UInt64) -> SimulationOptions {
         SimulationOptions(
-            seed: seed, members: members, steps: steps, bug: bug.flatMap(PlantedBug.init(rawValue:)))
+            seed: seed, members: members, steps: steps, bug: bug.flatMap(PlantedBug.init(rawValue:)), moves: moves)
     }
 
     func run() throws {

@@ -113,6 +113,22 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case trustCopies = "trust-copies"
     /// The quorum check of a membership change counts a recovering member as healthy.
     case trustAbsent = "trust-absent"
+    /// A disk from before a move is not told of the floor.
+    case forgetFloor = "forget-floor"
+    /// A move's own entry counts as its floor.
+    case fenceMove = "fence-move"
+    /// A restarted member uses only the addresses that it has applied.
+    case ignoreLoggedMove = "ignore-logged-move"
+    /// A start ignores that its peers record the member elsewhere.
+    case trustOldDisk = "trust-old-disk"
+    /// A running member ignores another process at its recorded address.
+    case keepOldMachine = "keep-old-machine"
+    /// A member forgets that its process has had a leader.
+    case forgetLeader = "forget-leader"
+    /// A member lends a connection before it has checked the peer's record.
+    case lendUnasked = "lend-unasked"
+    /// A member takes the calls of a proven old machine.
+    case admitOldMachine = "admit-old-machine"
 
     /// The mishap in which the bug does harm.
     var mishap: Simulation.Mishap? {
@@ -124,6 +140,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .trustClone: .copiedDisk
         case .trustCopies: .wrongDonor
         case .trustAbsent: .hastyRemoval
+        case .forgetFloor, .ignoreLoggedMove, .trustOldDisk, .keepOldMachine, .lendUnasked, .admitOldMachine: .oldMachine
+        case .fenceMove, .forgetLeader: .quietMove
         default: nil
         }
     }
@@ -183,6 +201,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .forceAgain: "splits a running cluster, because --force-new-cluster was left on"
         case .trustCopies: "lets copies of a wrong store outvote the right one"
         case .trustAbsent: "removes a member that a recovery needs for its quorum"
+        case .forgetFloor: "does not recognise a log from before a move"
+        case .fenceMove: "sends a member into a recovery for lacking its own move"
+        case .ignoreLoggedMove: "dials an old machine although its log has the move"
+        case .trustOldDisk: "starts a disk from before a move without a recovery"
+        case .keepOldMachine: "keeps an old machine running beside the new one"
+        case .forgetLeader: "takes `member update` for a move that its disk has missed"
+        case .lendUnasked: "lends an old disk to a peer that knows of the move"
+        case .admitOldMachine: "does not shut out an old machine"
         case .keepLeadership: "does not hand over when the disk stalls or the process stops"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "treats commits that failed on a full disk as done"
@@ -219,6 +245,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .vouchAlways: ["recovery"]
         case .forgetFences, .acceptBlindly, .foundUnasked, .keepBootstrap, .trustClone: ["mishap"]
         case .trustCopies, .trustAbsent, .believeStranger, .trustStalePartner: ["mishap"]
+        case .forgetFloor, .ignoreLoggedMove, .trustOldDisk, .keepOldMachine, .lendUnasked, .admitOldMachine: ["mishap"]
+        case .fenceMove, .forgetLeader: ["mishap"]
         case .forceAgain: ["durability", "state machine", "leader completeness"]
         case .keepLeadership: ["failover"]
         case .yieldToEqual, .hastyElections: ["progress"]

@@ -116,7 +116,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// All clients pause in every other period of two seconds, so that faults meet an idle cluster.
     var hasLulls = false
 
-    package init(seed: UInt64, members: Int? = nil, steps: Int = 12_000, bug: PlantedBug? = nil) {
+    /// - Parameter moves: true to end the run with a move, in place of the last phase that the seed has drawn.
+    package init(seed: UInt64, members: Int? = nil, steps: Int = 12_000, bug: PlantedBug? = nil, moves: Bool = false) {
         self.seed = seed
         self.bug = bug
         stepsMax = steps
@@ -137,7 +138,16 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         sparesFlash = random.chance(oneIn: 2) && bug == nil
 
         if let bug { adapt(to: bug) }
+        if moves { endWithMove(&random) }
         resolveConflicts()
+    }
+
+    private mutating func endWithMove(_ random: inout PRNG) {
+        mishap = if random.chance(oneIn: 4) { .quietMove } else { .oldMachine }
+        memberCount = max(memberCount, 2)
+        restoresDisks = false
+        quotaBytes = -1
+        flipsRecordBits = false
     }
 
     /// True if members may have to be replaced.
@@ -316,6 +326,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         changesUsers = bug == .stalePermissions || bug == .writeAsCluster
         memberCount = max(memberCount, 3)
         nemesisNanoseconds = min(nemesisNanoseconds, 500_000_000)
+
+        // Nothing before a move exposes its bugs, and some of them take many seeds.
+        if mishap == .oldMachine || mishap == .quietMove { stepsMax = min(stepsMax, 100) }
 
         addFaults(exposing: bug)
     }

@@ -95,6 +95,8 @@ package struct SimulationCounters: Sendable, Equatable {
     package var forcedClusters = 0
     package var foundersDisplaced = 0
     package var copiesRefused = 0
+    package var moves = 0
+    package var oldMachinesShutOut = 0
     package var pairRecoveries = 0
     package var stalePartners = 0
     package var keysLost = 0
@@ -173,6 +175,8 @@ package struct SimulationCounters: Sendable, Equatable {
         a.forcedClusters += b.forcedClusters
         a.foundersDisplaced += b.foundersDisplaced
         a.copiesRefused += b.copiesRefused
+        a.moves += b.moves
+        a.oldMachinesShutOut += b.oldMachinesShutOut
         a.pairRecoveries += b.pairRecoveries
         a.stalePartners += b.stalePartners
         a.keysLost += b.keysLost

@@ -27,8 +27,19 @@ final class Machine {
 
     let index: Int
     let id: MemberID
-    /// The URLs according to the newest committed entry.
+    /// The machine's address. Before the last phase, it follows the newest committed entry.
     var peerURLs: [String]
+    /// Further URLs that its flags name as its own.
+    var advertisedURLs: [String] = []
+    /// Further URLs at which it dials its peers, as with `--moved-members`.
+    var guessedURLs: [String] = []
+    /// For each peer, the index of the machine that lends the process a connection.
+    var lenders: [MemberID: Int] = [:]
+    var identity = IdentityTurn()
+    /// The time of `IdentityTurn`'s next round, on this machine's clock.
+    var nextRound: UInt64 = 0
+    /// Unlike `hasLostLog`, this stays true after the recovery.
+    var hasBegunRecovery = false
     var fileSystem: MemoryFileSystem
     var backend = MemoryBackend()
     var options: MemberOptions
@@ -131,6 +142,7 @@ final class Machine {
         simulatedWatches = nil
         eventLoop = nil
         heldEvents = []
+        lenders = [:]
         incomingTransfer = nil
         status = .down
 

@@ -1,3 +1,4 @@
+import MartletMemberCore
 import HeapModule
 
 /// Units of the simulated time, nanoseconds. The clocks of members deviate from it.
@@ -30,6 +31,10 @@ enum SimulationEvent {
     case publication(member: Int, incarnation: Int, step: Int)
     /// A watch client opens a stream, or reads from its stream.
     case watcher(Int)
+    /// A process executes an action of its `IdentityTurn`.
+    indirect case identity(member: Int, incarnation: Int, IdentityAction)
+    /// A process checks which peers it reaches, and which of them dial it.
+    case linkCheck(member: Int, incarnation: Int)
     /// The next random fault is injected.
     case nemesis
     /// A machine that is down starts its process again.
@@ -51,6 +56,7 @@ extension SimulationEvent {
     var isOfMembers: Bool {
         switch self {
         case .turn, .deliver, .unreachable, .disconnected, .connected, .snapshotChunk, .start, .resume: true
+        case .identity, .linkCheck: true
         case .client, .backlog, .forwardedCall, .watcher, .nemesis, .damage, .operate, .probe, .heal, .publication:
             false
         }

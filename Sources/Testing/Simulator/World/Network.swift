@@ -52,6 +52,17 @@ struct Network {
 
     var capacity: Int { cuts.count }
 
+    mutating func addMachine() {
+        func grow<Number: BinaryInteger>(_ table: inout [[Number]]) {
+            table = table.map { $0 + [0] } + [Array(repeating: 0, count: table.count + 1)]
+        }
+
+        grow(&cuts)
+        grow(&cloggedUntil)
+        grow(&lastArrival)
+        grow(&closedUntil)
+    }
+
     func isCut(from: Int, to: Int) -> Bool { cuts[from][to] > 0 }
 
     /// The time since a link's connection was opened; nil while it is closed.

@@ -102,6 +102,7 @@ extension Simulation {
         abandonRequests(at: machine)
         breakWatches(at: machine)
         breakTransfers(of: machine)
+        closeRoutes(to: machine)
 
         machine.die(losesPower: losesPower)
         breakConnections(to: machine)
@@ -253,6 +254,7 @@ extension Simulation {
         guard let driver = machine.driver else { return }
         let output = driver.output
         driver.output = MemberDriver.Output()
+        if driver.raft.leader != .none, options.bug != .forgetLeader { machine.identity.noteLeader() }
         if phase == .restoration { return absorbRestored(machine, driver, output) }
 
         for index in output.attempted { durability.attempted(machine.id, from: index) }

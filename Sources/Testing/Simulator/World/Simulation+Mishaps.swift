@@ -33,6 +33,10 @@ extension Simulation {
         case stalePartner
         /// A member of a cluster with join tokens loses its key.
         case lostKey
+        /// A member moves to a new machine, and its old machine comes back.
+        case oldMachine
+        /// Members get new addresses, and keep their disks.
+        case quietMove
     }
 
     private static let otherClusterID: UInt64 = 0xc2
@@ -50,7 +54,7 @@ extension Simulation {
         _ = try write(count: random.next(in: 1..<10))
         try settle()
 
-        let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey].contains(mishap)
+        let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey, .oldMachine, .quietMove].contains(mishap)
         let chosen: Mishap = voters.count == 2 && !suitsPair ? .halfOfPair : mishap
         switch chosen {
         case .missingMount: try missMount(voters)
@@ -63,6 +67,8 @@ extension Simulation {
         case .hastyRemoval: try removeDuringRecovery(voters)
         case .stalePartner: try voters.count == 2 ? meetStalePartner(voters) : loseLog(of: voters[0], among: voters)
         case .lostKey: try loseKey(voters)
+        case .oldMachine: try bringBackOldMachine(voters)
+        case .quietMove: try moveQuietly(voters)
         }
     }
 
@@ -153,13 +159,8 @@ extension Simulation {
     }
 
     private func startCopy(of original: Machine) throws(Violation) {
-        let copy = Machine(
-            index: original.index, options: original.options, flags: original.flags, clock: original.clock,
-            random: PRNG(seed: random.next()))
-        copy.fileSystem = original.fileSystem.copy(seed: random.next())
-        copy.backend = original.backend.copy()
-        copy.note = original.note
-        copy.keys = original.keys
+        useAddresses()
+        let copy: Machine = copyToNewMachine(original)
 
         // A copy with a token and a name of its own must be refused even while the original is down.
         if random.chance(oneIn: 2) {

@@ -43,7 +43,10 @@ extension Simulation {
     func send(_ message: Message, from sender: Machine) {
         let message = withBug(message)
         durability.sent(message)
-        guard let receiver = machine(message.to), receiver !== sender else { return }
+        guard let receiver = route(from: sender, to: message.to), receiver !== sender else {
+            if message.type == .snapshot { hand(sender, .snapshotSent(to: message.to, succeeded: false)) }
+            return
+        }
         if message.type == .snapshot { return beginTransfer(message, from: sender, to: receiver) }
 
         var times = network.arrivals(from: sender.index, to: receiver.index, now: now, type: message.type)
@@ -262,6 +265,7 @@ extension Simulation {
         abandonRequests(at: receiver)
         breakWatches(at: receiver)
         breakTransfers(of: receiver)
+        closeRoutes(to: receiver)
 
         // The process ends cleanly, or crashes in the middle of the installation.
         if random.chance(oneIn: 2) { try? receiver.driver?.core.logWriter.close() }
@@ -273,6 +277,7 @@ extension Simulation {
         if crashes {
             queue.add(.start(member: receiver.index), at: now + time(10_000_000..<1_000_000_000))
         } else {
+            if usesAddresses { receiver.previousRun = .handled }
             try start(receiver)
         }
     }

@@ -79,6 +79,7 @@ extension Simulation {
     /// Tells the checkers that the member has lost its log.
     func forget(_ machine: Machine) {
         machine.hasLostLog = true
+        machine.hasBegunRecovery = true
         durability.forgot(machine.id)
         recovery.forgot(machine.id)
     }
@@ -117,7 +118,11 @@ extension Simulation {
     func withBug(_ message: Message) -> Message {
         var message = message
         if options.bug == .trustWiped { message.knowsReceiver = false }
-        if options.bug == .forgetFences { message.fence = .zero }
+        if options.bug == .forgetFences || options.bug == .forgetFloor { message.fence = .zero }
+        if options.bug == .fenceMove, usesAddresses, message.fence != .zero {
+            // The floor's record and the move follow the floor.
+            message.fence = EntryID(term: message.fence.term, index: message.fence.index.advanced(by: 2))
+        }
         let requestsVote = message.type == .vote || message.type == .preVote
         if options.bug == .vouchAlways, requestsVote, message.context.isEmpty {
             message.context = Message.vouchContext

@@ -23,7 +23,7 @@ extension Simulation {
 
         var flags: StartFacts.Flags = machine.flags.facts
         // The list that a joining member was given has no name for it yet.
-        flags.name = machine.flags.joiningName ?? Self.member(machine.index).name
+        flags.name = machine.flags.joiningName ?? Self.member(Int(machine.id.rawValue) - 1).name
         flags.key = machine.keys?.key
         let start = MemberStart(
             machine.options, flags: flags, after: machine.reasonToStart, fileSystem: machine.fileSystem)
@@ -31,7 +31,9 @@ extension Simulation {
         while true {
             let step: StartStep = start.next()
             switch step {
-            case .serve: return .serves(try start.serve(random: &machine.random))
+            case .serve:
+                beginIdentity(of: machine, start.facts)
+                return .serves(try start.serve(random: &machine.random))
             case .refuse(let refusal):
                 if case .nobodyResponds = refusal.cause { return .waits }
                 if case .notAdded = refusal.cause { return .waits }
@@ -54,7 +56,7 @@ extension Simulation {
             try start.inspect(
                 at: .success(machine.openBackend(bug: options.bug)), verifiesAll: machine.needsRepair,
                 noted: machine.note, allowsRepair: true)
-        case .ask(let question): ask(question, for: machine, &start.facts.peers)
+        case .ask(let question): ask(question, for: machine, &start.facts)
         case .fetchStore: return try repair(machine)
         case .moveAside:
             machine.logDamage = nil
@@ -78,7 +80,7 @@ extension Simulation {
         }
     }
 
-    private func ask(_ question: StartQuestion, for machine: Machine, _ peers: inout StartFacts.Peers) {
+    private func ask(_ question: StartQuestion, for machine: Machine, _ facts: inout StartFacts) {
         let reachable: [Machine] = reachable(from: machine)
         switch question {
         case .namedPeers:
@@ -86,29 +88,13 @@ extension Simulation {
             let named: [Machine] = reachable.filter { other in
                 machine.flags.facts.joins || proposed.members.contains { $0.id == other.id }
             }
-            peers.proposed = proposed
-            peers.named = StartFacts.Responses(named.compactMap { $0.membership(of: machine.id) })
+            facts.peers.proposed = proposed
+            facts.peers.named = StartFacts.Responses(named.compactMap { $0.membership(of: machine.id) })
         case .callers:
             let callers: [Membership] = reachable.compactMap { $0.membership(of: machine.id) }.filter { $0.own != nil }
-            peers.callers = StartFacts.Responses(options.bug == .foundUnasked ? [] : callers)
-        case .ownAddress:
-            let isTaken: Bool = machines[machine.index] !== machine && machines[machine.index].isUp
-            peers.ownAddress = isTaken && options.bug != .trustClone ? .answered : .silent
+            facts.peers.callers = StartFacts.Responses(options.bug == .foundUnasked ? [] : callers)
+        case .ownAddress: surveyAddress(of: machine, &facts)
         }
-    }
-
-    /// Handles a message to a member of another cluster, as `IdentityMonitor` does in production.
-    func noteCall(of receiver: Machine, from sender: Machine) {
-        guard options.bug != .keepBootstrap, let own = receiver.introduction, var other = sender.introduction else {
-            return
-        }
-        if options.bug == .believeStranger { other.cluster.hasLeader = true }
-
-        let contact = Meeting.Contact.dialled(other.cluster.own?.peerURLs.first ?? "", key: [], expected: receiver.id)
-        guard case .givesWay(.displaced(let cluster)) = Meeting.between(own, and: other, contact) else { return }
-
-        receiver.previousRun = .met(cluster)
-        kill(receiver, losesPower: false, delay: 0)
     }
 }
 
@@ -125,17 +111,6 @@ extension Machine {
         cluster.hasData = core.replica.lastIndex > Bootstrap.position.index
         cluster.hasLeader = core.replica.leader != .none
         return cluster
-    }
-
-    /// The introduction that this process sends to a peer; nil without a process.
-    fileprivate var introduction: MemberIntroduction? {
-        guard let driver, let cluster = membership(of: id) else { return nil }
-        var introduction = MemberIntroduction(cluster)
-        introduction.process = UInt64(index)
-        introduction.history = cluster.clusterID ^ cluster.bootstrap
-        introduction.isAlone = driver.raft.servesReadsLocally
-        introduction.origin = driver.core.recovery.origin
-        return introduction
     }
 
     /// Keeps the members in the repair note up to date, as `RepairMonitor` does in production.

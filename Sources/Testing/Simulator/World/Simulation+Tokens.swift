@@ -79,7 +79,7 @@ extension Simulation {
         return .unanswered("the member is being added")
     }
 
-    private func propose(_ change: MemberTable.Change, at leader: Machine) {
+    func propose(_ change: MemberTable.Change, at leader: Machine) {
         nextRequestID += 1
         let request = MemberChange(requestID: nextRequestID, change)
         hand(

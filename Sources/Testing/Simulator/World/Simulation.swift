@@ -25,6 +25,8 @@ package final class Simulation {
 
     var network: Network
     var machines: [Machine] = []
+    /// See `useAddresses`.
+    var usesAddresses = false
     var clients: [Client] = []
     var watchers: [Watcher] = []
     /// Requests that clients wait for, by identity.
@@ -245,6 +247,10 @@ package final class Simulation {
         case .publication(let member, let incarnation, let step):
             if machines[member].incarnation == incarnation { try retryPublication(machines[member], step: step) }
         case .watcher(let watcher): try wakeWatcher(watcher)
+        case .identity(let member, let incarnation, let action):
+            if machines[member].incarnation == incarnation { execute(action, at: machines[member]) }
+        case .linkCheck(let member, let incarnation):
+            if machines[member].incarnation == incarnation { checkLinks(of: machines[member]) }
         case .nemesis: try disturb()
         case .start(let member): if !machines[member].isLeftOut { try start(machines[member]) }
         case .resume(let member, let incarnation):
