@@ -43,6 +43,16 @@ import Testing
         #expect(repeated?.description == found?.description)
     }
 
+    @Test(arguments: [0, 8] as [UInt64]) func stepsBeyondABoundAreCounted(indexMax: UInt64) throws {
+        var scenario = Scenario(name: "", voters: 2, events: [Event(1, .timesOut)], goals: [])
+        scenario.indexMax = indexMax
+        let model = RaftModel(scenario)
+        try model.makeSearch().run()
+
+        #expect((model.droppedSteps.longLog > 0) == (indexMax == 0))
+        #expect(model.droppedSteps.manyReads == 0)
+    }
+
     private func stateCount(of scenario: Scenario, _ reduction: Search.Reduction) throws -> Int {
         let search = try RaftModel(scenario).makeSearch(reduction: reduction)
         try search.run()

@@ -22,7 +22,8 @@ func explore(_ scenario: Scenario, reduction: Search.Reduction) throws {
         report(error.description, after: model.history(of: search))
     }
 
-    print("\(search.stateCount) states")
+    let dropped = model.droppedSteps
+    print("\(search.stateCount) states; dropped steps: \(dropped.longLog) for the log, \(dropped.manyReads) for reads")
     if !model.missedGoals.isEmpty {
         print("no history reaches \(model.missedGoals)")
         exit(2)

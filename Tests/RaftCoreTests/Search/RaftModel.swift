@@ -36,6 +36,8 @@ final class RaftModel: SearchModel {
 
     private let scenario: Scenario
     private(set) var missedGoals: [Scenario.Goal]
+    /// The pairs of a member's state and an event that were not followed, because the result exceeds a bound.
+    private(set) var droppedSteps = (longLog: 0, manyReads: 0)
     private var events: [Event] = []
     private var deliveries: [Message: Int] = [:]
     /// The member in each state. It never changes, because events happen to a copy.
@@ -88,8 +90,14 @@ final class RaftModel: SearchModel {
 
         let node = member.node
         let reads = max(node.raft.reads.count, Int(node.raft.reads.lastRound))
-        let isWithinBounds = node.raft.lastIndex.rawValue <= scenario.indexMax && reads <= Self.readsMax
-        guard isWithinBounds else { return Transition(to: oldState) }
+        guard node.raft.lastIndex.rawValue <= scenario.indexMax else {
+            droppedSteps.longLog += 1
+            return Transition(to: oldState)
+        }
+        guard reads <= Self.readsMax else {
+            droppedSteps.manyReads += 1
+            return Transition(to: oldState)
+        }
 
         noteGoals(of: event.member, from: members[oldState].node, to: node)
         output.readIndex = node.readStates.map { $0.index }.min()
