@@ -288,14 +288,12 @@ let package = Package(
                 "MartletTransportSecurity", "MartletYAML", nio, posix,
             ], in: "Sources/Operations"),
         library(
+            "MartletReports",
+            ["MartletClient", "MartletDiagnosis", "MartletPrimitives", "MartletToolSupport", "MartletTransport", nio],
+            in: "Sources/Operations"),
+        library(
             "MartletDoctor",
-            [
-                "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdAPI", "MartletHost",
-                "MartletHostPlans", "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC",
-                "MartletMemberCore", "MartletPrimitives", "MartletStateMachine", "MartletSystemIO",
-                "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog",
-                "RemoteStore", concurrencyHelpers, nio, posix,
-            ], in: "Sources/Operations"),
+            ["MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC", "MartletMemberCore", "MartletPrimitives", "MartletReports", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog", "RemoteStore", concurrencyHelpers, nio, posix], in: "Sources/Operations"),
         library(
             "MartletHostSteps",
             [
@@ -306,14 +304,7 @@ let package = Package(
             ], in: "Sources/Operations"),
         executable(
             "martletctl",
-            [
-                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor",
-                "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces",
-                "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives",
-                "MartletRestore", "MartletSnapshots", "MartletSystemIO", "MartletToolSupport", "MartletTransport",
-                "MartletTransportSecurity", "MartletUndelete", "MartletVersioning", "RemoteStore", arguments,
-                concurrencyHelpers, nio, posix, protobuf,
-            ]),
+            ["MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor", "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces", "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives", "MartletReports", "MartletRestore", "MartletSnapshots", "MartletSystemIO", "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletUndelete", "MartletVersioning", "RemoteStore", arguments, concurrencyHelpers, nio, posix, protobuf]),
         executable(
             "martlet-bench",
             [

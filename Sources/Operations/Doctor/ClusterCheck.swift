@@ -1,3 +1,4 @@
+package import MartletReports
 import FoundationEssentials
 import MartletClient
 import MartletDiagnosis

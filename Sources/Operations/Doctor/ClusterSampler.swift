@@ -1,3 +1,4 @@
+package import MartletReports
 package import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI

@@ -1,3 +1,4 @@
+import MartletReports
 import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI

@@ -1,3 +1,4 @@
+import MartletReports
 import Glibc
 import MartletDiagnosis
 import MartletIOInterfaces

@@ -1,3 +1,12 @@
+// Doctor: checks a cluster, a data directory and this host, and sends notifications about the findings. The rules that
+// need only the members' reports are in `MartletDiagnosis`, which the console shares.
+//
+// Owner thread: the command's task.
+//
+// Invariants:
+// - The doctor repairs nothing. The only files that it leaves are those of `LedgerFiles`.
+// - A rule that could not run is recorded in `Verdict.coverage`, so that its finding is not reported as resolved.
+
 package import MartletDiagnosis
 import MartletToolSupport
 

@@ -1,3 +1,4 @@
+import MartletReports
 import ArgumentParser
 import MartletClient
 import MartletDiagnosis

@@ -1,6 +1,6 @@
+import MartletReports
 import MartletClient
 import MartletDiagnosis
-import MartletDoctor
 import MartletEtcdAPI
 import MartletPrimitives
 import MartletToolSupport

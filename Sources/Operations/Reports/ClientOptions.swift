@@ -1,11 +1,6 @@
-// Doctor: checks a cluster, a data directory and this host, and sends notifications about the findings. The rules that
-// need only the members' reports are in `MartletDiagnosis`, which the console shares.
+// Reports: fetches the members' reports, for `doctor`, `top` and `du`.
 //
 // Owner thread: the command's task.
-//
-// Invariants:
-// - The doctor repairs nothing. The only files that it leaves are those of `LedgerFiles`.
-// - A rule that could not run is recorded in `Verdict.coverage`, so that its finding is not reported as resolved.
 
 package import MartletClient
 package import MartletDiagnosis
@@ -31,7 +26,7 @@ package protocol ClientOptions: Sendable {
 }
 
 extension ClientOptions {
-    func clientConfiguration() throws(CommandError) -> EtcdClient.Configuration {
+    package func clientConfiguration() throws(CommandError) -> EtcdClient.Configuration {
         try clientConfiguration(endpoints: nil)
     }
 }
