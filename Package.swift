@@ -168,7 +168,7 @@ let package = Package(
         // The shell: sockets, threads, configuration.
         library("MartletYAML", ["CMartletLibYAML", "MartletPrimitives"], in: "Sources/System"),
         library(
-            "MartletTransportSecurity", ["CMartletOpenSSL", "MartletPrimitives", concurrencyHelpers, nio],
+            "MartletTransportSecurity", ["CMartletOpenSSL", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", concurrencyHelpers, nio],
             in: "Sources/Network"),
         library(
             "MartletTransport",

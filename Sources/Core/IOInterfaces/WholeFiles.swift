@@ -33,4 +33,31 @@ extension FileSystem {
         var rest: Bytes? = contents
         try create(path) { rest.take() }
     }
+
+    /// Replaces or creates a file atomically and durably. A crash leaves the old contents or the new ones.
+    ///
+    /// - Parameters:
+    ///   - suffix: names the temporary file. It must differ between processes that may write at the same time.
+    ///   - prepare: changes the temporary file's attributes.
+    package func replace(
+        _ path: String, with contents: Bytes, suffix: String = ".part",
+        prepare: (any File) throws(IOError) -> Void = { _ in }
+    ) throws(IOError) {
+        let part: String = path + suffix
+        try? remove(part)
+
+        do throws(IOError) {
+            let file = try open(part, .createExclusive)
+            try prepare(file)
+            try contents.withUnsafeBytes { (bytes) throws(IOError) in try file.write(bytes, at: 0) }
+            try file.syncData()
+            try file.close()
+            try rename(part, to: path)
+        } catch {
+            try? remove(part)
+            throw error
+        }
+
+        try syncDirectory(parentDirectory(of: path))
+    }
 }

@@ -1,3 +1,5 @@
+import MartletIOInterfaces
+import MartletSystemIO
 import CMartletOpenSSL
 import Glibc
 
@@ -59,31 +61,10 @@ package enum SecretFile {
 
     /// Writes a file atomically. It has `mode` from the beginning. Throws `file`.
     static func write(_ content: [UInt8], to path: String, mode: mode_t) throws(TLSError) {
-        let temporary = path + ".tmp\(getpid())"
-        unlink(temporary)
-        let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
-        guard descriptor >= 0 else { throw failure("cannot create", temporary) }
-
-        var written = 0
-        while written < content.count {
-            let count = content[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0 {
-                if errno == EINTR { continue }
-                let error = failure("cannot write", temporary)
-                close(descriptor)
-                unlink(temporary)
-                throw error
-            }
-            written += count
-        }
-
-        // The umask reduces the mode that is passed to `open`. A key must have exactly the requested mode.
-        let complete = fchmod(descriptor, mode) == 0 && fsync(descriptor) == 0
-        close(descriptor)
-        guard complete, rename(temporary, path) == 0 else {
-            let error = failure("cannot complete", path)
-            unlink(temporary)
-            throw error
+        do {
+            try SystemFileSystem().replace(path, with: content, mode: mode)
+        } catch {
+            throw TLSError(.file, "cannot \(error)")
         }
     }
 

@@ -3,7 +3,6 @@ import MartletHostPlans
 import MartletIOInterfaces
 import MartletSystemIO
 import MartletToolSupport
-import MartletTransportSecurity
 
 /// Reads and changes files. Each change is atomic, even if the power fails.
 package enum HostFiles {
@@ -61,16 +60,12 @@ package enum HostFiles {
         // The service and k3s' tools must be able to enter the directories.
         if !exists(directory) { try Program.run(["install", "-d", "-m", "0755", directory]) }
 
+        let mode: UInt32 = if isSecret { 0o600 } else { 0o644 }
         do {
-            try SecretFile.write(bytes, to: path, isSecret: isSecret)
+            try files.replace(path, with: bytes, mode: mode)
         } catch {
-            // The error's description would blame TLS, also for a unit or a file of settings.
-            throw CommandError.failure(error.message)
+            throw CommandError.failure("cannot \(error)")
         }
-
-        // The shell's umask must not make a file unreadable for k3s' kubectl.
-        if !isSecret { chmod(path, 0o644) }
-        try files.syncDirectory(directory)
     }
 
     package static func remove(_ path: String) throws {

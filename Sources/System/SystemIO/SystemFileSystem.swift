@@ -119,7 +119,7 @@ final class SystemFile: File {
     }
 
     var path: String
-    private var descriptor: Int32
+    private(set) var descriptor: Int32
     private let reading: Reading
 
     init(path: String, descriptor: Int32, reading: Reading = .ordinary) {

@@ -22,11 +22,7 @@ package enum FormerPeers {
         var seen: Set<String> = []
         let all: [String] = (new + urls(in: logDirectory, fileSystem)).filter { seen.insert($0).inserted }
 
-        let path = "\(logDirectory)/\(fileName)"
-        let part = "\(logDirectory)/\(fileName).part"
-        if try fileSystem.exists(part) { try fileSystem.remove(part) }
-        try fileSystem.create(part, Bytes(Array(all.prefix(countMax).map { $0 + "\n" }.joined().utf8)))
-        try fileSystem.rename(part, to: path)
-        try fileSystem.syncDirectory(logDirectory)
+        let lines: [String] = all.prefix(countMax).map { $0 + "\n" }
+        try fileSystem.replace("\(logDirectory)/\(fileName)", with: Bytes(utf8: lines.joined()))
     }
 }

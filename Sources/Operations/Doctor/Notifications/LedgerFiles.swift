@@ -53,16 +53,17 @@ package final class LedgerFiles {
     /// Writes the files whose content has changed.
     func save() throws(CommandError) {
         if Self.read(path)?.json != ledger.json {
-            do { try SecretFile.write(ledger.json, to: path, isSecret: true) } catch {
-                throw CommandError(.io, error.message)
+            do {
+try SystemFileSystem().replace(path, with: ledger.json, mode: 0o600)
+} catch {
+                throw CommandError(.io, "cannot \(error)")
             }
         }
 
         guard let copyPath, Self.read(copyPath) ?? NotificationLedger() != ledger.lasting else { return }
         do {
             mkdir(Self.diskDirectory, 0o700)
-            try SecretFile.write(ledger.lasting.json, to: copyPath, isSecret: true)
-            try SystemFileSystem().syncDirectory(Self.diskDirectory)
+            try SystemFileSystem().replace(copyPath, with: ledger.lasting.json, mode: 0o600)
         } catch { Output.error("Warning: a reboot may repeat or lose notifications: \(error)") }
     }
 

@@ -112,12 +112,9 @@ final class BackupSteps: Sendable {
         let files = SystemFileSystem()
         do {
             guard case .text(let text) = note else { return try files.remove(path) }
-            try? files.remove(path + ".part")
-            try files.create(path + ".part", Bytes(utf8: text))
-            try files.rename(path + ".part", to: path)
-            try files.syncDirectory(parentDirectory(of: path))
+            try files.replace(path, with: Bytes(utf8: text))
         } catch {
-            if (error as? IOError)?.errno == ENOENT { return }
+            if error.errno == ENOENT { return }
             context.logger.warning("the state of the backups cannot be saved", metadata: ["error": "\(error)"])
 
             // The old content would be mistaken for the current state. An empty file counts as unreadable, which is

@@ -65,10 +65,7 @@ struct RepairNote: Equatable {
         let numbers = [clusterID, memberID.rawValue, bootstrap].map { Int64(bitPattern: $0) } + repairTimes
         let body = LeaderRequest.pack(numbers).array + MemberList.encode(members).array
 
-        try? files.remove(path + ".part")
-        try files.create(path + ".part", Bytes(body + Self.checksum(body).array))
-        try files.rename(path + ".part", to: path)
-        try files.syncDirectory(parentDirectory(of: path))
+        try files.replace(path, with: Bytes(body + Self.checksum(body).array))
     }
 
     private static func path(_ configuration: ServerConfiguration) -> String {
