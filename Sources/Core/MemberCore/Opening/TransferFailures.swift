@@ -23,7 +23,7 @@ package struct TransferFailures: Equatable, Sendable {
 
     package init(in storeDirectory: String, _ fileSystem: any FileSystem) {
         guard let bytes = try? fileSystem.contents("\(storeDirectory)/\(Self.fileName)"),
-            let numbers = LeaderRequest.unpack(bytes), numbers.count == 3,
+            let numbers = LittleEndianNumbers.decode(bytes), numbers.count == 3,
             numbers.allSatisfy({ (0..<1 << 60).contains($0) })
         else { return }
 
@@ -46,7 +46,7 @@ package struct TransferFailures: Equatable, Sendable {
         let free = Int64(clamping: try fileSystem.freeBytes(storeDirectory))
 
         let file = try fileSystem.open("\(storeDirectory)/\(fileName)", .create)
-        try LeaderRequest.pack([count, now, free]).withUnsafeBytes { (bytes) throws(IOError) in
+        try LittleEndianNumbers.encode([count, now, free]).withUnsafeBytes { (bytes) throws(IOError) in
             try file.write(bytes, at: 0)
         }
         try file.syncData()

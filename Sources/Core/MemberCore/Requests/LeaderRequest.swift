@@ -28,21 +28,8 @@ package enum LeaderRequest: Sendable {
     }
 
     /// Encodes the integers of a `leaseRenew` request or response.
-    package static func pack(_ values: some Collection<Int64>) -> Bytes {
-        Bytes(count: values.count * 8) { buffer in
-            for (position, value) in values.enumerated() {
-                buffer.storeBytes(of: value.littleEndian, toByteOffset: position * 8, as: Int64.self)
-            }
-        }
-    }
+    package static func pack(_ values: some Collection<Int64>) -> Bytes { LittleEndianNumbers.encode(values) }
 
-    /// Decodes a list of 64-bit numbers. Returns nil if the number of bytes is not a multiple of eight.
-    package static func unpack(_ bytes: Bytes) -> [Int64]? {
-        guard bytes.count % 8 == 0 else { return nil }
-        return bytes.withUnsafeBytes { buffer in
-            stride(from: 0, to: buffer.count, by: 8).map {
-                Int64(littleEndian: buffer.loadUnaligned(fromByteOffset: $0, as: Int64.self))
-            }
-        }
-    }
+    /// Returns nil if the bytes are not a result of `pack`.
+    package static func unpack(_ bytes: Bytes) -> [Int64]? { LittleEndianNumbers.decode(bytes) }
 }

@@ -30,7 +30,7 @@ struct RepairNote: Equatable {
         guard let bytes = try? SystemFileSystem().contents(Self.path(configuration)).array,
             bytes.count >= 8 * Self.numberCount + 8, case let body = Array(bytes.dropLast(8)),
             Self.checksum(body).array == Array(bytes.suffix(8)),
-            let numbers = LeaderRequest.unpack(Bytes(Array(body.prefix(8 * Self.numberCount)))),
+            let numbers = LittleEndianNumbers.decode(Bytes(Array(body.prefix(8 * Self.numberCount)))),
             let members = MemberList.decode(Bytes(Array(body.dropFirst(8 * Self.numberCount))))
         else { return nil }
 
@@ -63,7 +63,7 @@ struct RepairNote: Equatable {
         let files = SystemFileSystem()
         let path = Self.path(configuration)
         let numbers = [clusterID, memberID.rawValue, bootstrap].map { Int64(bitPattern: $0) } + repairTimes
-        let body = LeaderRequest.pack(numbers).array + MemberList.encode(members).array
+        let body = LittleEndianNumbers.encode(numbers).array + MemberList.encode(members).array
 
         try files.replace(path, with: Bytes(body + Self.checksum(body).array))
     }
@@ -73,7 +73,7 @@ struct RepairNote: Equatable {
     }
 
     private static func checksum(_ body: [UInt8]) -> Bytes {
-        LeaderRequest.pack([Int64(body.withUnsafeBytes { CRC32C.checksum($0) })])
+        LittleEndianNumbers.encode([Int64(body.withUnsafeBytes { CRC32C.checksum($0) })])
     }
 }
 
