@@ -38,6 +38,10 @@ package struct DirectoryCheck {
     }
 
     package func run(_ progress: Progress) throws -> Verdict {
+        try DirectoryOwner(of: data).act { try examineFiles(progress) }
+    }
+
+    private func examineFiles(_ progress: Progress) throws -> Verdict {
         switch try data.content() {
         case .nothing: throw CommandError.failure("\(directory) is not a data directory of Martlet")
         case .etcd: return try examineEtcd(progress)
@@ -45,7 +49,6 @@ package struct DirectoryCheck {
         }
         guard try files.exists(storePath) else { return damagedStore("\(storePath) is missing") }
 
-        // A new lock file is removed later. One that belongs to root would lock out the server's user.
         let isLockNew = try !files.exists(data.layout.lock)
         let lock: any FileLock
         do { lock = try data.lock() } catch {

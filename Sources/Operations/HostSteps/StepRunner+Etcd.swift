@@ -36,7 +36,6 @@ extension StepRunner {
         let result = try copy.snapshot.restore(plan)
 
         // systemd does not change the owner of files in a directory that the service owns already.
-        try SystemFileSystem().giveContentsToOwner(of: HostPath.data)
         Line("store", "\(HostPath.data) contains etcd's store and log, at revision \(result.currentRevision).").print()
     }
 

@@ -215,8 +215,8 @@ final class StepRunner {
             settings["ETCD_FORCE_NEW_CLUSTER"] = "true"
             // If the marker of an earlier forced start remained, the member would assume that the flag was left on by
             // mistake.
-            try StartMarkers(in: DataDirectory(HostPath.data, logDirectory: layout.log).log, SystemFileSystem()).clear(
-                .forced)
+            let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
+            try DirectoryOwner(of: directory).act { try StartMarkers(in: directory.log, SystemFileSystem()).clear(.forced) }
         }
 
         if flag != nil { try HostFiles.write(settings.text, to: HostPath.oneTimeSettings, isSecret: true) }

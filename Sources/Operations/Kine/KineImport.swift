@@ -157,13 +157,7 @@ package final class KineImport {
         let snapshot = SavedSnapshot(file: source.file, image: image, progress: progress.transfer) { backend, adjust in
             try self.copy(into: backend, progress, adjusting: adjust)
         }
-        let result = try snapshot.restore(plan)
-
-        // The command runs as root, and the service as the owner of the directories.
-        for directory in [plan.dataDirectory, plan.walDirectory] where !directory.isEmpty {
-            try SystemFileSystem().giveContentsToOwner(of: directory)
-        }
-        return result
+        return try snapshot.restore(plan)
     }
 
     /// Summarises the result of `run` for the operator.

@@ -30,10 +30,11 @@ extension SnapshotRestore {
         }
 
         let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
+        let owner: DirectoryOwner = replacement.owner
         // If the flags name the members, they are not read from the old store, which may be too damaged to open.
         let isNamed = name != nil && !initialCluster.isEmpty
-        var stored = isNamed ? nil : StoredMembers(directory)
-        let old = ReplacedData(directory)
+        var stored = isNamed ? nil : owner.act { StoredMembers(directory) }
+        let old = owner.act { ReplacedData(directory) }
         var plan = plan
         try setMembers(of: &plan, keeping: stored, replacement)
 
@@ -41,11 +42,12 @@ extension SnapshotRestore {
         var staged = plan
         staged.dataDirectory = replacement.newData
         staged.walDirectory = replacement.newLog
+        staged.owner = owner
         staged.ending.replaced = old.lineage
         staged.ending.replacedLogEnd = old.lastIndex
         staged.formerPeerURLs =
-            (old.otherMembers ?? []).flatMap(\.peerURLs) + FormerPeers.urls(in: directory.log, files)
-        UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog)
+            (old.otherMembers ?? []).flatMap(\.peerURLs) + owner.act { FormerPeers.urls(in: directory.log, files) }
+        owner.act { UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog) }
 
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0
@@ -62,7 +64,7 @@ extension SnapshotRestore {
 
             // If neither the old store nor the flags name the members, they come from the backup.
             guard stored == nil, initialCluster.isEmpty else { return }
-            stored = try StoredMembers(saved, in: parentDirectory(of: replacement.newData))
+            stored = try owner.act { try StoredMembers(saved, in: parentDirectory(of: replacement.newData)) }
             try setMembers(of: &plan, keeping: stored, replacement)
             staged.members = plan.members
             staged.memberID = plan.memberID
@@ -72,7 +74,7 @@ extension SnapshotRestore {
         if old.otherMembers == nil, let stored, stored.all.count > 1 { try checkStopped(stored.all, plan) }
         let stagedLog = DataDirectory(staged.dataDirectory, logDirectory: staged.walDirectory).log
         let known = (old.otherMembers ?? []) + (stored?.all ?? [])
-        let noteOfOthers = try settleOldMembers(known, plan, replacement, stagedLog: stagedLog)
+        let noteOfOthers = try owner.act { try settleOldMembers(known, plan, replacement, stagedLog: stagedLog) }
 
         UnfinishedStore.ignoreSignals()
         let stamp = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }

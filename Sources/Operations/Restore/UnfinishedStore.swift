@@ -21,7 +21,8 @@ enum UnfinishedStore {
             layout.restorePart, layout.restorePart + "-lock", layout.store, layout.snap, layout.member,
             layout.directory, logDirectory,
         ])
-        if mkdir(logDirectory, 0o700) == 0 { stagedLog = opendir(logDirectory) }
+        guard mkdir(logDirectory, 0o700) == 0 else { return }
+        stagedLog = fdopendir(open(logDirectory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC))
     }
 
     /// Makes a signal remove what the restore creates in the member's own directory. Existing files stay.

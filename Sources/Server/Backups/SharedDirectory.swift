@@ -1,35 +1,10 @@
+package import MartletSystemIO
 import Glibc
 import MartletIOInterfaces
 
 /// The access rules in a directory that several hosts share, whose user IDs differ.
 package enum SharedDirectory {
-    /// A user and a group, as a file system sees them.
-    package struct Account {
-        private typealias Exchange = @convention(c) (UInt32) -> UInt32
-
-        // Swift's Glibc module does not declare these two functions.
-        private static let exchangeUser = unsafeBitCast(dlsym(nil, "setfsuid"), to: Exchange.self)
-        private static let exchangeGroup = unsafeBitCast(dlsym(nil, "setfsgid"), to: Exchange.self)
-
-        private let user: UInt32
-        private let group: UInt32
-
-        package init(user: UInt32, group: UInt32) {
-            self.user = user
-            self.group = group
-        }
-
-        /// Runs `body` with this account's access to files. It requires root, and affects only the calling thread.
-        package func act<Result, Failure>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
-            let groupBefore = Self.exchangeGroup(group)
-            let userBefore = Self.exchangeUser(user)
-            defer {
-                _ = Self.exchangeUser(userBefore)
-                _ = Self.exchangeGroup(groupBefore)
-            }
-            return try body()
-        }
-    }
+    package typealias Account = FileAccount
 
     /// The mode that lets the other hosts read a backup; nil if it stays private, as every file in clear text does.
     ///

@@ -100,10 +100,12 @@ package struct DataDirectory {
             throw TransferError("\(layout.directory) has the layout of an earlier version: start the member once")
         }
 
-        // A missing lock file is not created, because a file of root would lock the service out.
-        let held: AnyObject = try files.isReachable(layout.lock) ? lock() : AdvisoryLock(layout.snap)
-        defer { withExtendedLifetime(held) {} }
-        try LMDBRewrite.run(path: layout.store)
+        try DirectoryOwner(of: self).act {
+            // A missing lock file is not created, because it would hide an incomplete archive from the next start.
+            let held: AnyObject = try files.isReachable(layout.lock) ? lock() : AdvisoryLock(layout.snap)
+            defer { withExtendedLifetime(held) {} }
+            try LMDBRewrite.run(path: layout.store)
+        }
     }
 
     /// The paths of the store and the log, in this layout or in the earlier one, for a tool that changes nothing.

@@ -47,6 +47,8 @@ package enum DataDirectoryRestore {
         package var formerPeerURLs: [String] = []
         /// A key whose presence `Result.hasSoughtKey` reports; empty for none.
         package var soughtKey = Bytes()
+        /// The user as whom the files are written; nil for the owner of `dataDirectory`.
+        package var owner: DirectoryOwner?
 
         package init(
             dataDirectory: String, members: [ClusterMember], memberID: MemberID, revisionBump: Int64,

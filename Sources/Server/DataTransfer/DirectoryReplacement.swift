@@ -16,6 +16,8 @@ package final class DirectoryReplacement {
     private static let newDataName = "restore.new"
     private static let newLogName = "restore-log.new"
 
+    /// The user as whom the new files must be written.
+    package let owner: DirectoryOwner
     /// The data directory and the log's directory for the restore. They do not exist yet.
     package private(set) var newData = ""
     package private(set) var newLog = ""
@@ -43,7 +45,11 @@ package final class DirectoryReplacement {
     package init(_ path: String, logDirectory: String) throws {
         directory = DataDirectory(path, logDirectory: logDirectory)
         layout = directory.layout
-        do { try prepare() } catch {
+        owner = DirectoryOwner(of: directory)
+
+        do {
+ try owner.act(prepare)
+ } catch {
             abandon()
             throw error
         }
@@ -52,23 +58,22 @@ package final class DirectoryReplacement {
     /// Replaces the old files with the restored ones.
     ///
     /// - Parameter stamp: The suffix of the name of the directory for the old files.
-    package func commit(stamp: String) throws {
-        let candidates = [layout.store, layout.member, layout.earlierStore, layout.directory]
-        let owned: String = candidates.first(where: { (Self.owner(of: $0) ?? 0) != 0 }) ?? layout.directory
-        // The file that shows the owner may be moved aside, so ownership is copied now to files that stay.
-        for path in [newData, newLog, layout.lock] { try files.giveToOwner(of: owned, path) }
+    package func commit(stamp: String) throws { try owner.act { try exchangeFiles(stamp: stamp) } }
 
+    private func exchangeFiles(stamp: String) throws {
         let old = try oldPaths()
         let marker = layout.earlierRestorePart
         if isPresent(marker) {
-            try ReplacementJournal(layout).spoil()
+            try ReplacementJournal(layout, writer: owner.writer).spoil()
         } else {
             try change(marker) {
                 try files.create(marker, Bytes())
+                // A journal that is followed with root's access must be out of the user's reach.
+                if owner.isOtherUser { lchown(marker, owner.writer, .max) }
             } undo: { [files] in
                 try? files.remove(marker)
             }
-            journal = ReplacementJournal(layout)
+            journal = ReplacementJournal(layout, writer: owner.writer)
         }
 
         let name = unusedName(Self.keptPrefix + stamp)
@@ -87,7 +92,9 @@ package final class DirectoryReplacement {
 
     /// Undoes all that was done, unless `commit` has succeeded, and unlocks the directory.
     package func abandon() {
-        while let step = undo.popLast() { step() }
+        owner.act {
+while let step = undo.popLast() { step() }
+}
         lock?.release()
     }
 
@@ -117,7 +124,7 @@ package final class DirectoryReplacement {
 
         if isLockedByEtcd { throw running }
         if directory.hasSeparateLog { try createDirectory(directory.log) }
-        hasRolledBack = try ReplacementJournal(layout).rollBack(log: directory.log)
+        hasRolledBack = try ReplacementJournal(layout, writer: owner.writer).rollBack(log: directory.log)
 
         func nearest(_ directories: String...) -> String {
             directories.first { (try? files.isDirectory($0)) == true } ?? layout.directory
@@ -236,7 +243,6 @@ package final class DirectoryReplacement {
         } undo: {
             rmdir(path)
         }
-        if lock != nil { try files.giveToOwner(of: isPresent(newData) ? newData : layout.directory, path) }
     }
 
     private func keep(_ path: String, as kept: String) throws {
@@ -267,9 +273,4 @@ package final class DirectoryReplacement {
     }
 
     private func isPresent(_ path: String) -> Bool { (try? files.kind(of: path)) != nil }
-
-    private static func owner(of path: String) -> uid_t? {
-        var status = stat()
-        return stat(path, &status) == 0 ? status.st_uid : nil
-    }
 }

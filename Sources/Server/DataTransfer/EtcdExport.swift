@@ -16,16 +16,18 @@ package enum EtcdExport {
     package static func run(
         directory: String, logDirectory: String, progress: TransferProgress = { _, _, _ in }
     ) throws -> Conversion? {
-        let files = SystemFileSystem()
         let data = DataDirectory(directory, logDirectory: logDirectory)
+        return try DirectoryOwner(of: data).act { try convert(data, progress) }
+    }
+
+    private static func convert(_ data: DataDirectory, _ progress: TransferProgress) throws -> Conversion? {
+        let files = SystemFileSystem()
         let storePath = data.layout.store
-        let noData = TransferError("\(directory) is not a data directory of Martlet")
+        let noData = TransferError("\(data.layout.directory) is not a data directory of Martlet")
         guard try files.exists(data.layout.lock) || data.content() != .nothing else { throw noData }
 
         let lock = try data.lock()
         defer { lock.release() }
-        // A lock file that belongs to root would lock out the server's user.
-        try files.giveToOwner(of: directory, data.layout.lock)
 
         try data.settle()
         if try data.content() == .etcd {

@@ -35,10 +35,9 @@ package enum GivenUpHistories {
         if try !files.exists(layout.store) { try makeEmptyStore(plan) }
 
         var seen: Set<UInt64> = []
-        try write(Ancestor.encode(histories.filter { seen.insert($0).inserted }.map(Ancestor.givenUp)), to: layout)
-
-        try files.giveContentsToOwner(of: plan.dataDirectory)
-        if !plan.walDirectory.isEmpty { try files.giveContentsToOwner(of: plan.walDirectory) }
+        let ancestors: Bytes = Ancestor.encode(histories.filter { seen.insert($0).inserted }.map(Ancestor.givenUp))
+        let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
+        try DirectoryOwner(of: directory).act { try write(ancestors, to: layout) }
     }
 
     private static func makeEmptyStore(_ plan: DataDirectoryRestore.Plan) throws {

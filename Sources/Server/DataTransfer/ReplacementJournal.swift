@@ -20,8 +20,13 @@ struct ReplacementJournal {
 
     private let files = SystemFileSystem()
     private let layout: DataLayout
+    private let writer: uid_t
 
-    init(_ layout: DataLayout) { self.layout = layout }
+    /// - Parameter writer: See `DirectoryOwner.writer`.
+    init(_ layout: DataLayout, writer: uid_t) {
+        self.layout = layout
+        self.writer = writer
+    }
 
     private var path: String { layout.earlierRestorePart }
 
@@ -72,11 +77,11 @@ struct ReplacementJournal {
         return true
     }
 
-    /// True if the journal is a regular file of this process's user. The member's user can write to the directory, and
-    /// must not choose what root renames.
+    /// True if the journal is a regular file of the user whose rights the renames have. The member's user can write to
+    /// the directory, and must not choose what root renames.
     private var isTrusted: Bool {
         var status = stat()
-        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && status.st_uid == geteuid()
+        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && status.st_uid == writer
     }
 
     private func read() throws -> Steps? {

@@ -113,9 +113,14 @@ package struct SavedSnapshot {
 
     /// Creates the data directory of a new member. Leaves no files behind if it fails.
     package func restore(_ plan: DataDirectoryRestore.Plan) throws -> DataDirectoryRestore.Result {
+        // The source is open already, so it may be a file that only root can read.
+        let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
+        return try (plan.owner ?? DirectoryOwner(of: directory)).act { try restore(plan, in: directory) }
+    }
+
+    private func restore(_ plan: DataDirectoryRestore.Plan, in directory: DataDirectory) throws -> DataDirectoryRestore.Result {
         let files = SystemFileSystem()
         progress("preparing", 0, nil)
-        let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
         let layout = directory.layout
         var plan = plan
         if !directory.hasSeparateLog { plan.walDirectory = "" }

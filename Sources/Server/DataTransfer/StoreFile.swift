@@ -26,7 +26,10 @@ struct StoreFile {
             case let layout = DataLayout(parentDirectory(of: parentDirectory(of: own))), try files.exists(layout.lock)
         {
             // A directory that cannot be written has no member running on it.
-            do { lock = try files.lock(layout.lock) } catch {
+            let owner = DirectoryOwner(of: DataDirectory(layout.directory, logDirectory: ""))
+            do throws(IOError) {
+                lock = try owner.act { () throws(IOError) in try files.lock(layout.lock) }
+            } catch {
                 guard error.errno == EROFS else { throw error }
                 lock = nil
             }

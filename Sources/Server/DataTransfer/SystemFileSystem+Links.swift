@@ -69,10 +69,10 @@ extension SystemFileSystem {
     }
 
     /// If this process runs as root, gives `path` and the files in it to the owner of `model`, so that the server's
-    /// user can open them.
+    /// user can open them. Only a server that converts its directory needs that: commands use `DirectoryOwner`.
     func giveToOwner(of model: String, _ path: String) throws {
         var status = stat()
-        guard geteuid() == 0, stat(model, &status) == 0, status.st_uid != 0 else { return }
+        guard FileAccount.isRoot, stat(model, &status) == 0, status.st_uid != 0 else { return }
         guard lchown(path, status.st_uid, status.st_gid) == 0 || errno == EPERM else {
             throw TransferError("chown \(path): \(errorText(errno))")
         }

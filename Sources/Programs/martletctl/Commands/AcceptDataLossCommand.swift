@@ -25,13 +25,13 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
     func run() async throws {
         guard !dataDir.isEmpty else { throw CommandError.badArguments("--data-dir is required") }
 
-        let directory = DataDirectory(dataDir, logDirectory: walDir).log
-        let log = LostLog(in: directory, SystemFileSystem())
+        let directory = DataDirectory(dataDir, logDirectory: walDir)
+        let log = LostLog(in: directory.log, SystemFileSystem())
         guard try log.isRecovering() else {
-            throw CommandError.failure("no member is recovering its log in \(directory)")
+            throw CommandError.failure("no member is recovering its log in \(directory.log)")
         }
 
-        try log.acceptLoss()
+        try DirectoryOwner(of: directory).act { try log.acceptLoss() }
         print("The member votes again. Acknowledged writes that none of the running members has are lost.")
 
         guard try log.wasEmpty() else { return }
