@@ -304,7 +304,7 @@ let package = Package(
             ], in: "Sources/Operations"),
         executable(
             "martletctl",
-            ["MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor", "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces", "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives", "MartletReports", "MartletRestore", "MartletSnapshots", "MartletSystemIO", "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletUndelete", "MartletVersioning", "RemoteStore", arguments, concurrencyHelpers, nio, posix, protobuf]),
+            ["MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor", "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces", "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives", "MartletReports", "MartletRestore", "MartletSnapshots", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletUndelete", "MartletVersioning", "RemoteStore", arguments, concurrencyHelpers, nio, posix, protobuf]),
         executable(
             "martlet-bench",
             [

@@ -181,6 +181,7 @@ struct ExaminationTests {
     func corruptMemberIsReplacedOnlyBesideSoundMajority(size: Int, named: [String], isReplaced: Bool) {
         let found = findings(size: size) { $0.report?.alarms = named.map { AlarmReport(member: $0, kind: "CORRUPT") } }
         #expect(found.map { $0.command.hasPrefix("martletctl member remove") } == named.map { _ in isReplaced })
+        #expect(found.map { $0.remedy.contains("save a copy of its data") } == named.map { _ in isReplaced })
     }
 
     @Test(arguments: [(40, false), (41, true)])

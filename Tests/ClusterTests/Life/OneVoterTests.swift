@@ -90,7 +90,39 @@ extension ClusterTests {
             for host in [a, original, clone] { host.remove() }
         }
 
+        @Test("after `member recover`, an old image does not elect a member that lacks a write")
+        func oldImageRecovers() async throws {
+            let (a, b, c) = try await cluster()
+            #expect(try await c.run("member recover --data-dir \(c.data)").errors.contains("stop it first"))
+            let image = try c.copyToNewMachine()
+            b.kill()
+            try await c.start()
+            try await write("late", at: a)
+            a.kill()
+
+            image.swapPorts(with: c)
+            try await image.lines("member recover --data-dir \(image.data)")
+            for host in [image, b] { try host.launch([]) }
+            try await eventually("it waits for a majority") { image.log.contains("the recovery waits for a leader") }
+            #expect(!b.log.contains("became leader"))
+
+            try await a.start()
+            try await eventually("the write is kept") { try await image.run("get late").output == "late\n1\n" }
+            for host in [a, b, c, image] { host.remove() }
+        }
+
         // MARK: The guard stays quiet
+
+        @Test("`member recover` refuses a member that nobody could help")
+        func soleMemberDoesNotRecover() async throws {
+            let host = try ManagedHost("a")
+            try await host.start("--cluster-init")
+            try await host.stop()
+
+            #expect(try await host.run("member recover --data-dir \(host.data)").errors.contains("no other voter"))
+            try await host.start()
+            host.remove()
+        }
 
         @Test("a move, quick restarts, a return to the old address and a swap stop nobody")
         func oneDiskChangesAddresses() async throws {

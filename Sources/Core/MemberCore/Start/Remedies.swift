@@ -126,7 +126,7 @@ package struct Remedies: Sendable {
     }
 
     private var clearing: String {
-        "move \(dataDirectory)/member away" + (logDirectory.isEmpty ? "" : ", empty \(logDirectory)")
+        "move \(dataDirectory)/member away" + (logDirectory.isEmpty ? "" : ", move the files in \(logDirectory) away")
     }
 
     /// An empty member recovers by itself, unless its key is gone with its files.

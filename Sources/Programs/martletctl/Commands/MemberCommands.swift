@@ -11,7 +11,7 @@ struct MemberCommand: AsyncParsableCommand {
         commandName: "member", abstract: "List, add, promote, update, replace and remove members",
         subcommands: [
             MemberListCommand.self, MemberAddCommand.self, MemberRemoveCommand.self, MemberUpdateCommand.self,
-            MemberPromoteCommand.self, MemberReplaceCommand.self, AcceptDataLossCommand.self,
+            MemberPromoteCommand.self, MemberReplaceCommand.self, MemberRecoverCommand.self, AcceptDataLossCommand.self,
         ])
 }
 

@@ -2,6 +2,11 @@
 extension Examination {
     static let compaction = "This command removes the history permanently, and clients that lag must list again:"
 
+    /// An intact member raises the alarm for itself if the majority has lost entries that it has committed.
+    private static let saveFirst =
+        "First stop the member, and save a copy of its data directory and its log: if the other members came back "
+        + "from old disk images, it alone has the writes since then. "
+
     mutating func checkCorruption(_ newest: MemberReport) {
         let alarmedIDs = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
         let voters = cluster.members.filter { !$0.isLearner }
@@ -13,15 +18,14 @@ extension Examination {
                 "Compare the members' hashes. If they are equal, run martletctl alarm disarm. This prints the hashes:"
             var command = "martletctl endpoint hashkv --cluster"
             if member?.isStoreOnly == true, hasSoundMajority {
-                remedy = "Replace the member with a command that this prints on a server:"
+                remedy = Self.saveFirst + "Then replace it with a command that this prints on a server:"
                 command = "martletctl invite --store-only"
             } else if member != nil, hasSoundMajority, hasOwnAuthority {
                 remedy =
-                    "Stop the member, and start it with an empty data directory, --join and the token that this "
-                    + "prints:"
+                    Self.saveFirst + "Then start it with an empty data directory, --join and the token that this prints:"
                 command = "martletctl member replace \(id)"
             } else if member != nil, hasSoundMajority {
-                remedy = "Remove the member, and add it again with an empty data directory:"
+                remedy = Self.saveFirst + "Then remove it, and add it again with an empty data directory:"
                 command = "martletctl member remove \(id)"
             } else if member != nil {
                 remedy =
