@@ -168,7 +168,11 @@ let package = Package(
         // The shell: sockets, threads, configuration.
         library("MartletYAML", ["CMartletLibYAML", "MartletPrimitives"], in: "Sources/System"),
         library(
-            "MartletTransportSecurity", ["CMartletOpenSSL", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", concurrencyHelpers, nio],
+            "MartletTransportSecurity",
+            [
+                "CMartletOpenSSL", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", concurrencyHelpers,
+                nio,
+            ],
             in: "Sources/Network"),
         library(
             "MartletTransport",
@@ -293,7 +297,13 @@ let package = Package(
             in: "Sources/Operations"),
         library(
             "MartletDoctor",
-            ["MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC", "MartletMemberCore", "MartletPrimitives", "MartletReports", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog", "RemoteStore", concurrencyHelpers, nio, posix], in: "Sources/Operations"),
+            [
+                "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdAPI", "MartletHost",
+                "MartletHostPlans", "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC",
+                "MartletMemberCore", "MartletPrimitives", "MartletReports", "MartletStateMachine", "MartletSystemIO",
+                "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog",
+                "RemoteStore", concurrencyHelpers, nio, posix,
+            ], in: "Sources/Operations"),
         library(
             "MartletHostSteps",
             [
@@ -304,7 +314,14 @@ let package = Package(
             ], in: "Sources/Operations"),
         executable(
             "martletctl",
-            ["MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor", "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces", "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives", "MartletReports", "MartletRestore", "MartletSnapshots", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletUndelete", "MartletVersioning", "RemoteStore", arguments, concurrencyHelpers, nio, posix, protobuf]),
+            [
+                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor",
+                "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces",
+                "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives",
+                "MartletReports", "MartletRestore", "MartletSnapshots", "MartletStateMachine", "MartletSystemIO",
+                "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletUndelete",
+                "MartletVersioning", "RemoteStore", arguments, concurrencyHelpers, nio, posix, protobuf,
+            ]),
         executable(
             "martlet-bench",
             [
@@ -412,7 +429,8 @@ let package = Package(
         tests(
             "SimulatorTests",
             [
-                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses", "MartletSimulator",
+                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses",
+                "MartletSimulator",
                 "MartletStateMachine",
             ]),
         tests(

@@ -1,6 +1,6 @@
-import MartletStateMachine
 import MartletMemberCore
 import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 @testable import MartletSimulator

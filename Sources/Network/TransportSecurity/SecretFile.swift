@@ -1,7 +1,7 @@
-import MartletIOInterfaces
-import MartletSystemIO
 import CMartletOpenSSL
 import Glibc
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Reads and writes certificate and key files, and detects changes of them.
 package enum SecretFile {

@@ -1,8 +1,8 @@
-import MartletReports
 import MartletClient
 import MartletDiagnosis
 import MartletHost
 import MartletHostPlans
+import MartletReports
 
 /// Asks the other members about this machine's member, which serves no client until it has caught up.
 struct CatchUpCheck {

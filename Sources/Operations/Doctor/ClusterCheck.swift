@@ -1,4 +1,3 @@
-package import MartletReports
 import FoundationEssentials
 import MartletClient
 import MartletDiagnosis
@@ -6,6 +5,7 @@ import MartletEtcdAPI
 package import MartletHost
 import MartletHostPlans
 import MartletPrimitives
+package import MartletReports
 package import MartletToolSupport
 import RemoteStore
 

@@ -1,8 +1,8 @@
-package import MartletReports
 package import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI
 import MartletPrimitives
+package import MartletReports
 package import MartletToolSupport
 import NIOConcurrencyHelpers
 package import NIOCore

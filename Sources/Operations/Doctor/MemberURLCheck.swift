@@ -1,7 +1,7 @@
-import MartletReports
 import Glibc
 import MartletDiagnosis
 import MartletPrimitives
+import MartletReports
 import MartletTransport
 import NIOCore
 import NIOPosix

@@ -1,10 +1,10 @@
-import MartletReports
 import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI
 import MartletHost
 package import MartletHostPlans
 import MartletPrimitives
+import MartletReports
 
 /// Checks the outcome of `setup --moved`.
 package enum MovedMemberCheck {

@@ -1,7 +1,7 @@
-import MartletReports
 import Glibc
 import MartletDiagnosis
 import MartletIOInterfaces
+import MartletReports
 import MartletTransportSecurity
 
 /// The certificate with which `doctor` itself connects. It is checked even if no member responds.

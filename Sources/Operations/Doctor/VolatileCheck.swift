@@ -1,10 +1,10 @@
-import MartletReports
 import Glibc
 import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI
 import MartletHost
 import MartletHostPlans
+import MartletReports
 import MartletTransport
 import NIOCore
 package import RemoteStore

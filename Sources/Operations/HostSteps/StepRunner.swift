@@ -216,7 +216,9 @@ final class StepRunner {
             // If the marker of an earlier forced start remained, the member would assume that the flag was left on by
             // mistake.
             let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
-            try DirectoryOwner(of: directory).act { try StartMarkers(in: directory.log, SystemFileSystem()).clear(.forced) }
+            try DirectoryOwner(of: directory).act {
+                try StartMarkers(in: directory.log, SystemFileSystem()).clear(.forced)
+            }
         }
 
         if flag != nil { try HostFiles.write(settings.text, to: HostPath.oneTimeSettings, isSecret: true) }

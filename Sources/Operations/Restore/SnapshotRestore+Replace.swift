@@ -47,7 +47,9 @@ extension SnapshotRestore {
         staged.ending.replacedLogEnd = old.lastIndex
         staged.formerPeerURLs =
             (old.otherMembers ?? []).flatMap(\.peerURLs) + owner.act { FormerPeers.urls(in: directory.log, files) }
-        owner.act { UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog) }
+        owner.act {
+            UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog)
+        }
 
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0

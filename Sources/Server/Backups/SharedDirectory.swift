@@ -1,6 +1,6 @@
-package import MartletSystemIO
 import Glibc
 import MartletIOInterfaces
+package import MartletSystemIO
 
 /// The access rules in a directory that several hosts share, whose user IDs differ.
 package enum SharedDirectory {

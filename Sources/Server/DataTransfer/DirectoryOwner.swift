@@ -18,9 +18,11 @@ package struct DirectoryOwner: Sendable {
         guard FileAccount.isRoot else { return }
 
         let layout: DataLayout = directory.layout
-        // The user could make any later path lead to another user's file, so the directory comes first.
-        let statuses: [stat] = [layout.directory, layout.member, layout.store, layout.earlierStore].compactMap(status)
-        guard let owner = statuses.first(where: { $0.st_uid != 0 }) else { return }
+        // The user could make a symlink lead to another user's file, so paths that follow one come last.
+        var member = stat()
+        _ = lstat(layout.member, &member)
+        let others: [stat] = [layout.directory, layout.member, layout.store, layout.earlierStore].compactMap(status)
+        guard let owner = ([member] + others).first(where: { $0.st_uid != 0 }) else { return }
 
         var survey = OwnershipSurvey(user: owner.st_uid)
         var roots: [String] = [layout.directory]
@@ -30,7 +32,7 @@ package struct DirectoryOwner: Sendable {
         var account = FileAccount(user: owner.st_uid, group: owner.st_gid)
         if survey.hasFileOfRoot, !survey.hasForeignLink {
             // Such a member runs as root, as in a container on a user's directory.
-            if status(of: layout.store)?.st_uid == 0 { return }
+            if member.st_uid == 0, status(of: layout.store)?.st_uid == 0 { return }
             account.privilege = .everything
         } else if !Self.canReach(layout.directory, as: account) {
             account.privilege = .reading

@@ -48,8 +48,8 @@ package final class DirectoryReplacement {
         owner = DirectoryOwner(of: directory)
 
         do {
- try owner.act(prepare)
- } catch {
+            try owner.act(prepare)
+        } catch {
             abandon()
             throw error
         }
@@ -93,8 +93,8 @@ package final class DirectoryReplacement {
     /// Undoes all that was done, unless `commit` has succeeded, and unlocks the directory.
     package func abandon() {
         owner.act {
-while let step = undo.popLast() { step() }
-}
+            while let step = undo.popLast() { step() }
+        }
         lock?.release()
     }
 

@@ -118,7 +118,9 @@ package struct SavedSnapshot {
         return try (plan.owner ?? DirectoryOwner(of: directory)).act { try restore(plan, in: directory) }
     }
 
-    private func restore(_ plan: DataDirectoryRestore.Plan, in directory: DataDirectory) throws -> DataDirectoryRestore.Result {
+    private func restore(_ plan: DataDirectoryRestore.Plan, in directory: DataDirectory) throws
+        -> DataDirectoryRestore.Result
+    {
         let files = SystemFileSystem()
         progress("preparing", 0, nil)
         let layout = directory.layout

@@ -11,7 +11,8 @@ package struct FileAccount: Sendable {
     }
 
     private typealias Exchange = @convention(c) (UInt32) -> UInt32
-    private typealias Capabilities = @convention(c) (UnsafeMutablePointer<UInt32>, UnsafeMutablePointer<UInt32>) -> Int32
+    private typealias Capabilities =
+        @convention(c) (UnsafeMutablePointer<UInt32>, UnsafeMutablePointer<UInt32>) -> Int32
 
     // Swift's Glibc module does not declare these functions.
     private static let exchangeUser = unsafeBitCast(dlsym(nil, "setfsuid"), to: Exchange.self)
@@ -32,7 +33,7 @@ package struct FileAccount: Sendable {
         self.group = group
     }
 
-    /// True if the calling thread accesses files as root. The kernel ignores the invalid ID, and returns the current one.
+    /// True if the calling thread accesses files as root. An invalid ID only asks for the current one.
     package static var isRoot: Bool { geteuid() == 0 && exchangeUser(.max) == 0 }
 
     /// Runs `body` with this account's access to files. It requires root, and affects only the calling thread.

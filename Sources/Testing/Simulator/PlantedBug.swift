@@ -140,7 +140,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .trustClone: .copiedDisk
         case .trustCopies: .wrongDonor
         case .trustAbsent: .hastyRemoval
-        case .forgetFloor, .ignoreLoggedMove, .trustOldDisk, .keepOldMachine, .lendUnasked, .admitOldMachine: .oldMachine
+        case .forgetFloor, .ignoreLoggedMove, .trustOldDisk, .keepOldMachine, .lendUnasked, .admitOldMachine:
+            .oldMachine
         case .fenceMove, .forgetLeader: .quietMove
         default: nil
         }

@@ -96,7 +96,8 @@ extension IdentityTurn {
     ) {
         var name: String = other.cluster.own?.name ?? ""
         if name.isEmpty { name = "member \(other.cluster.memberID)" }
-        let rival = Rival(name: name, location: location, relation: relation, expiresAt: now + Rivals.lifetimeNanoseconds)
+        let rival = Rival(
+            name: name, location: location, relation: relation, expiresAt: now + Rivals.lifetimeNanoseconds)
 
         let delay: UInt64 = 3 * max(Self.second, run.options.electionNanoseconds)
         if rivals.note(rival, confirmedAfter: delay, now: now) { actions.append(.reportRival(rival)) }

@@ -54,8 +54,8 @@ package final class LedgerFiles {
     func save() throws(CommandError) {
         if Self.read(path)?.json != ledger.json {
             do {
-try SystemFileSystem().replace(path, with: ledger.json, mode: 0o600)
-} catch {
+                try SystemFileSystem().replace(path, with: ledger.json, mode: 0o600)
+            } catch {
                 throw CommandError(.io, "cannot \(error)")
             }
         }

@@ -1,4 +1,3 @@
-import MartletReports
 import ArgumentParser
 import MartletClient
 import MartletDiagnosis
@@ -6,6 +5,7 @@ import MartletDoctor
 import MartletHost
 import MartletHostPlans
 import MartletPrimitives
+import MartletReports
 import MartletToolSupport
 
 struct DoctorCommand: AsyncParsableCommand {

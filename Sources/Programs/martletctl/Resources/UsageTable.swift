@@ -1,8 +1,8 @@
-import MartletReports
 import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI
 import MartletPrimitives
+import MartletReports
 import MartletToolSupport
 import MartletTransport
 import RemoteStore

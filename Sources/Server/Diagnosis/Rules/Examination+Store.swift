@@ -22,7 +22,8 @@ extension Examination {
                 command = "martletctl invite --store-only"
             } else if member != nil, hasSoundMajority, hasOwnAuthority {
                 remedy =
-                    Self.saveFirst + "Then start it with an empty data directory, --join and the token that this prints:"
+                    Self.saveFirst
+                    + "Then start it with an empty data directory, --join and the token that this prints:"
                 command = "martletctl member replace \(id)"
             } else if member != nil, hasSoundMajority {
                 remedy = Self.saveFirst + "Then remove it, and add it again with an empty data directory:"

@@ -138,7 +138,8 @@ package final class RunningMember: Sendable {
             }
             running = owners
 
-            let restartState = RestartState(flags: inherited.flags, ports: inherited.ports, identity: inherited.identity, backend: backend)
+            let restartState = RestartState(
+                flags: inherited.flags, ports: inherited.ports, identity: inherited.identity, backend: backend)
             return try await RunningMember(owners, restartState, lock: ownLock, random: &random, onServing: onServing)
         } catch {
             await running?.stopThreads()

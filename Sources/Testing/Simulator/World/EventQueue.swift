@@ -1,5 +1,5 @@
-import MartletMemberCore
 import HeapModule
+import MartletMemberCore
 
 /// Units of the simulated time, nanoseconds. The clocks of members deviate from it.
 enum Duration {

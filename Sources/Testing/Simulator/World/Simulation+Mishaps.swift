@@ -54,7 +54,8 @@ extension Simulation {
         _ = try write(count: random.next(in: 1..<10))
         try settle()
 
-        let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey, .oldMachine, .quietMove].contains(mishap)
+        let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey, .oldMachine, .quietMove].contains(
+            mishap)
         let chosen: Mishap = voters.count == 2 && !suitsPair ? .halfOfPair : mishap
         switch chosen {
         case .missingMount: try missMount(voters)

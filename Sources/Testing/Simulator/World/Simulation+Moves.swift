@@ -68,7 +68,9 @@ extension Simulation {
     }
 
     /// Starts the new machine beside the old one, which must stop. If it cannot reach the new one, it is shut out.
-    private func retire(_ old: Machine, for new: Machine, among others: [Machine], keep revision: Int64) throws(Violation) {
+    private func retire(_ old: Machine, for new: Machine, among others: [Machine], keep revision: Int64)
+        throws(Violation)
+    {
         let areApart: Bool = random.chance(oneIn: 3)
         if areApart { network.cut([(old.index, new.index), (new.index, old.index)]) }
         for machine in [new] + others { try bringBack(machine) }
@@ -129,7 +131,9 @@ extension Simulation {
 
     /// Asks for a member's move until some member has applied it. Returns the last entry that this member has applied.
     @discardableResult
-    func recordMove(of mover: Machine, to newURLs: [String]? = nil, withKills: Bool = false) throws(Violation) -> EntryID {
+    func recordMove(of mover: Machine, to newURLs: [String]? = nil, withKills: Bool = false) throws(Violation)
+        -> EntryID
+    {
         let urls: [String] = newURLs ?? mover.peerURLs
         var killTimes: [UInt64] = []
         if withKills { killTimes = [time(0..<10_000_000), time(0..<200_000_000)].map { now + $0 }.sorted() }

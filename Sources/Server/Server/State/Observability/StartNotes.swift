@@ -1,5 +1,5 @@
-import MartletMemberCore
 import MartletDiagnosis
+import MartletMemberCore
 import MartletPeers
 import MartletPrimitives
 import NIOCore
