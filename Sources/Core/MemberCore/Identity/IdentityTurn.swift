@@ -11,7 +11,7 @@
 // - The caller reports the result of every dial, call and survey, unless the member has stopped since.
 // - A caller's own claim never stops this member. Only a response does.
 
-package import MartletPrimitives
+import MartletPrimitives
 import MartletStateMachine
 
 /// See the head of this file.

@@ -1,3 +1,4 @@
+import MartletFakes
 import MartletMemberCore
 import MartletPrimitives
 import MartletStateMachine
