@@ -25,13 +25,19 @@ package struct ClusterCheck {
     let host: OwnHost?
     /// Nil unless the endpoint leads to the member in whose container the doctor runs.
     let container: OwnContainer?
+    /// The pod in which the doctor runs, if any.
+    let pod: OwnPod?
     /// False to leave out the reading of all objects.
     let scansObjects: Bool
 
-    package init(global: any ClientOptions, host: OwnHost?, container: OwnContainer? = nil, scansObjects: Bool) {
+    package init(
+        global: any ClientOptions, host: OwnHost?, container: OwnContainer? = nil, pod: OwnPod? = nil,
+        scansObjects: Bool
+    ) {
         self.global = global
         self.host = host
         self.container = container
+        self.pod = pod
         self.scansObjects = scansObjects
     }
 
@@ -50,7 +56,7 @@ package struct ClusterCheck {
 
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
         // If this host's member is reported as not serving, its endpoint needs no second finding.
-        let isOwn = host != nil || container != nil
+        let isOwn = host != nil || container != nil || pod != nil
         let isExplained = verdict.findings.contains { $0.isOf(.unreachable) || $0.isOf(.catchingUp) }
         if !isOwn || !isExplained {
             verdict.findings.insert(contentsOf: unreached, at: critical)
@@ -63,7 +69,8 @@ package struct ClusterCheck {
 
     private func examine() async throws -> Verdict {
         let configuration = try global.clientConfiguration()
-        let clients = configuration.endpoints.map { endpoint in
+        let fallbacks = pod?.metricsEndpoints(beside: configuration.endpoints) ?? []
+        let clients = (configuration.endpoints + fallbacks).map { endpoint in
             var single = configuration
             single.endpoints = [endpoint]
             return EtcdClient(single, group: global.eventLoops)
@@ -190,13 +197,15 @@ package struct ClusterCheck {
 
     /// Returns the report of the member that reaches the most others; nil if no console responds.
     ///
-    /// - Parameter repairs: Receives a finding for each member that has no report because it is repairing its store.
+    /// - Parameter repairs: Receives a finding for each member that has no report because it is repairing its store,
+    ///   or waits for its peers.
     private func askConsoles(_ clients: [EtcdClient], _ repairs: inout [Finding]) async -> FetchedReport? {
         var best: FetchedReport?
         for client in clients {
             var report: ClusterReport?
             do { report = try await client.consoleReport("cluster") } catch {
                 if error.message.hasPrefix(PeerRepair.answer) { repairs.append(repairing(error.message)) }
+                if error.message.hasPrefix(StartReport.waitingPrefix) { repairs.append(waiting(error.message)) }
             }
 
             guard let cluster = report else { continue }
@@ -213,6 +222,14 @@ package struct ClusterCheck {
             .critical, .repairing, progress, why: "It neither votes nor serves until it has another member's store.",
             remedy: "Start the other members if they are stopped. Its log shows the response of each member:",
             command: container == nil ? "journalctl -u martlet -n 20" : "docker logs --tail 20 martlet")
+    }
+
+    private func waiting(_ reason: String) -> Finding {
+        Finding(
+            .critical, .unreachable, "The cluster has not started: \(reason).",
+            why: "With --bootstrap-needs-all, empty members create a cluster only after all members have responded.",
+            remedy: "Start the other members. The log says why they do not respond:",
+            command: "journalctl -u martlet -n 20")
     }
 
     private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> FetchedReport {

@@ -42,6 +42,8 @@ package struct Remedies: Sendable {
     package var isSetUp = false
     /// True for a store-only member. It has nothing that the servers lack, so a new member can replace it.
     package var isStoreOnly = false
+    /// `--statefulset-namespace`; empty unless the member is a pod of the Helm chart or the plain manifests.
+    package var namespace = ""
     /// `--auto-repair`.
     package var repairs = true
     /// `--backup-to`; empty without backups.
@@ -63,6 +65,7 @@ package struct Remedies: Sendable {
     package func text(_ remedy: Remedy) -> String {
         let keepsMember: Bool = [.restart, .startOthers, .retireOldMachine].contains(remedy)
         if isStoreOnly, !keepsMember { return replacementOfStoreOnly }
+        if !namespace.isEmpty, let text = textForPod(remedy) { return text }
 
         return switch remedy {
         case .restart: "Start the member again: it then repairs itself from the other members, or says what else to do"
@@ -114,6 +117,7 @@ package struct Remedies: Sendable {
     package func text(rebuilding member: ClusterMember?) -> String {
         var elsewhere = self
         elsewhere.dataDirectory = "DATA-DIR"
+        if !namespace.isEmpty { elsewhere.name = "POD" }
         elsewhere.isStoreOnly = member?.isStoreOnly == true
         if elsewhere.isStoreOnly { elsewhere.isSetUp = member?.role == .storeOnlyHost }
         elsewhere.logDirectory = logDirectory.isEmpty ? "" : "WAL-DIR"

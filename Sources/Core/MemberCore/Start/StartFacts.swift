@@ -124,6 +124,8 @@ package struct StartFacts: Sendable, Equatable {
         package var force = Force.absent
         /// `--auto-repair`.
         package var repairs = true
+        /// `--bootstrap-needs-all`.
+        package var needsAllPeers = false
         /// False if no other machine can dial the member, because its peer URL is the default.
         package var expectsCallers = false
         /// The bootstrap ID in the token of `--join`. It is 0 if the token has none, and nil without that flag.
@@ -145,6 +147,11 @@ package struct StartFacts: Sendable, Equatable {
         package var clusters: [Membership]
         /// Why a named peer has not responded, or why a caller could not be asked; empty if there was no such peer.
         package var trouble: String
+        /// True if all named peers have responded in one round. Only a member that waits for them counts them.
+        package var isComplete = false
+
+        /// True if the responses tell whether any named peer has data.
+        package var isConclusive: Bool { isComplete || clusters.contains(where: \.hasData) }
 
         package init(_ clusters: [Membership] = [], trouble: String = "") {
             self.clusters = clusters

@@ -5,7 +5,8 @@
 //
 // Invariants:
 // - A member that may have forgotten a vote or an acknowledgement recovers before it votes.
-// - A member with an empty directory bootstraps a cluster only after it has asked every reachable peer.
+// - A member with an empty directory bootstraps a cluster only after it has asked every reachable peer. With
+//   `--bootstrap-needs-all`, every peer must have responded.
 // - No step removes data. Files are moved aside.
 
 import MartletPrimitives
@@ -225,6 +226,8 @@ package struct StartPlan {
 
     /// The flags create a cluster, and no peer knows that this member has served.
     private func bootstrap(_ proposed: Membership) -> StartStep {
+        if flags.needsAllPeers, !hasOthers, let step = insteadOfBootstrap(proposed) { return step }
+
         // A member that was added to a running cluster must not create another. It has no name in that cluster until it
         // starts, which distinguishes it from a founder.
         let added: Membership? =
@@ -246,6 +249,21 @@ package struct StartPlan {
         if disk.hasUnreadableNote { return refuse(.clusterUnknown) }
         guard knowsOfLoss || disk.log == .waiting else { return entering(.found(proposed)) }
         return proposed.others.isEmpty ? refuse(.clusterUnknown) : entering(.join(proposed, recovers: false))
+    }
+
+    /// Keeps a majority of empty members from creating a cluster beside a member that has data. Returns nil if all
+    /// others are empty, or if this member is merely late for a cluster that already has a leader.
+    private func insteadOfBootstrap(_ proposed: Membership) -> StartStep? {
+        if proposed.others.isEmpty { return nil }
+        guard peers.named.isConclusive else { return .ask(.namedPeers) }
+
+        let holders: [Membership] = peers.named.clusters.filter(\.hasData)
+        let isLate: Bool = holders.contains { $0.hasLeader && $0.owner == proposed.owner }
+        if holders.isEmpty || isLate { return nil }
+
+        // A peer that was just restored has data, but does not know that any member has served.
+        guard let cluster = holders.first(where: { $0.own != nil }) else { return refuse(.notListed) }
+        return rejoining(cluster)
     }
 
     /// Rejoins a cluster in which this member has served. The member must recover first, because its vote could elect a

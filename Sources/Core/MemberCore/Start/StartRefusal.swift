@@ -24,6 +24,8 @@ package struct StartRefusal: Sendable, Equatable {
         case nobodyResponds(String)
         case notAdded(peerURLs: [String])
         case added(MemberID)
+        /// A named peer has the data of a cluster without this member.
+        case notListed
         case calledByStranger(String)
         case clusterUnknown
         case displaced(isForceLeftOn: Bool)
@@ -79,7 +81,7 @@ package struct StartRefusal: Sendable, Equatable {
         case .loss(_, .unknownMember), .loss(_, .tooOften), .tokenOfOtherHistory: .rebuild(member)
         case .loss(_, .switchedOff), .wiped: .allowRepair(member)
         case .nobodyResponds: .startOthers
-        case .notAdded: .addMember
+        case .notAdded, .notListed: .addMember
         case .added, .calledByStranger, .clusterUnknown: .nameCluster
         case .displaced(let isForceLeftOn): .chooseCluster(isForceLeftOn: isForceLeftOn)
         case .clone, .joinOnDisk: .startAsNewMember
@@ -114,6 +116,7 @@ package struct StartRefusal: Sendable, Equatable {
             "--initial-cluster-state existing: the cluster has no member with the peer URLs "
                 + urls.joined(separator: ",")
         case .added(let id): "member \(id) was added to a cluster that is running"
+        case .notListed: "a member in --initial-cluster has data, and its cluster does not list this member"
         case .calledByStranger(let text):
             "\(directory) is empty, but a running cluster has a member at this address: \(text)"
         case .clusterUnknown: "this member waits for the data of a cluster whose members are unknown or do not respond"

@@ -1,6 +1,7 @@
 /// What the start asks of the network.
 package enum StartQuestion: Sendable, CaseIterable {
     /// Works out the cluster that the flags name, and asks its other members what they know of this one.
+    /// If the plan asks a second time, the member waits until the responses are conclusive.
     case namedPeers
     /// Listens for members that dial this one's address, and asks them the same.
     case callers

@@ -49,13 +49,14 @@ struct DoctorCommand: AsyncParsableCommand {
         let container = OwnContainer(environment: Environment.value).flatMap {
             endpoints == [$0.access.endpoint] ? $0 : nil
         }
+        let pod = OwnPod(environment: Environment.value)
         let ignored = rules(ignore + (host != nil || notifications.timer ? [settings.ignore] : []))
         let ledger = try notifier.openLedger(endpoints: endpoints)
         let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? (container != nil)
 
         var verdict: Verdict
         let check = ClusterCheck(
-            global: global, host: host, container: container,
+            global: global, host: host, container: container, pod: pod,
             scansObjects: !notifications.timer || ledger?.isScanDue != false)
         do { verdict = try await check.run() } catch let error as CommandError where notifier.isOn || isManaged {
             // If the member's disk is not mounted, the administrator's certificate is missing too. Such an error
@@ -63,6 +64,7 @@ struct DoctorCommand: AsyncParsableCommand {
             verdict = check.unreachable(error)
         }
         if let host { SetupCheck(host).run(&verdict) }
+        pod?.adapt(&verdict)
 
         verdict.ignore(ignored)
         if !notifications.timer { write(verdict) }

@@ -1,5 +1,8 @@
 /// The decisions that a member made at its start, and the connections from members that are not its peers.
 package struct StartReport: Report {
+    /// The beginning of the console's response while a member waits for its peers before a bootstrap.
+    package static let waitingPrefix = "this member is empty, and waits for"
+
     /// Why `--force-new-cluster` was ignored; empty if it was not.
     package var ignoredForce = ""
     /// True if the member has begun its last recovery on an empty disk.

@@ -16,7 +16,6 @@ final class LoopSlot: RPCDispatcher {
 
     private static let heldRequestsMax = 4096
     private static let heldBytesMax = 16 << 20
-    private static let reason = "this member is replacing its store"
 
     private struct HeldRequest {
         let bytes: Int
@@ -42,6 +41,9 @@ final class LoopSlot: RPCDispatcher {
         access = HTTPAccess(configuration)
         holdTimeout = .milliseconds(5000 + 2 * Int64(configuration.electionMilliseconds))
     }
+
+    /// Why the member has no services.
+    private var reason: String { retained.bootstrapWait.withLock { $0 } ?? "this member is replacing its store" }
 
     /// Passes all requests to these services, beginning with those that are held.
     func fill(_ server: GRPCServer, dispatcher: any RPCDispatcher, responders: @escaping Responders) {
@@ -145,7 +147,7 @@ final class LoopSlot: RPCDispatcher {
             return
         }
 
-        let refuse = { reply.send(HTTPResponse(status: 503, text: Self.reason + "\n")) }
+        let refuse = { [reason] in reply.send(HTTPResponse(status: 503, text: reason + "\n")) }
         hold(bytes: request.body.readableBytes, refuse: refuse) { [self] _ in
             if reply.isLive { respond(to: request, at: listener, reply) }
         }
@@ -161,14 +163,18 @@ final class LoopSlot: RPCDispatcher {
         case "livez":
             return HTTPResponse(status: 200, text: query.has("verbose") ? "[+]serializable_read ok\nok\n" : "ok\n")
         case "readyz":
-            return HTTPResponse(status: 503, text: "[-]store failed: \(Self.reason)\nreadyz check failed\n")
+            return HTTPResponse(status: 503, text: "[-]store failed: \(reason)\nreadyz check failed\n")
         case "health":
             // Older manifests of kubeadm use this query as their liveness probe.
             let isHealthy = query.isTrue("serializable")
             return HTTPResponse(
                 status: isHealthy ? 200 : 503, contentType: "application/json",
-                text: HTTPEndpoints.healthText(isHealthy ? nil : Self.reason))
+                text: HTTPEndpoints.healthText(isHealthy ? nil : reason))
         case "console", "version":
+            if let text = retained.bootstrapWait.withLock({ $0 }) {
+                return HTTPResponse(status: 503, text: text + "\n")
+            }
+
             // A repair can take longer than a request is held.
             guard let repair = retained.repair.withLock({ $0 }) else { return nil }
             let progress =

@@ -78,7 +78,11 @@ struct LogRecovery {
         }
 
         let log: String = configuration.walDirectory.isEmpty ? "" : " --wal-dir \(configuration.walDirectory)"
-        let command = "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)\(log)"
+        var command = "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)\(log)"
+        if !configuration.statefulSetNamespace.isEmpty {
+            command = "kubectl -n \(configuration.statefulSetNamespace) exec \(configuration.name) -- \(command)"
+        }
+
         var advice: Logger.Metadata = ["if-they-are-lost": "\(command)"]
         if (try? configuration.lostLog.wasEmpty()) == true {
             advice["empty-disk"] =

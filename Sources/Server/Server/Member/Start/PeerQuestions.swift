@@ -42,8 +42,6 @@ final class PeerQuestions: Sendable {
         let cluster = try InitialCluster(parsing: complete.effectiveInitialCluster)
         let proposed: Membership = try Self.proposal(complete, cluster)
         let others: [ServerURL] = cluster.urls(except: complete.name)
-        // As in etcd, the URLs in --initial-cluster identify this member. The advertised URLs may be defaults.
-        let urls: [ServerURL] = cluster.urls(of: complete.name) ?? []
 
         var responses = StartFacts.Responses()
         if complete.initialClusterState == .existing {
@@ -56,17 +54,25 @@ final class PeerQuestions: Sendable {
             responses.clusters = await fetchAll(others.map { [$0] })
         }
 
-        // This member can have a different ID in each reported cluster.
         for (position, response) in responses.clusters.enumerated() {
-            responses.clusters[position].memberID = try await NIOThreadPool.singleton.runIfActive {
-                // A member keeps its ID when its URLs change.
-                let isInitialMember: Bool =
-                    complete.initialClusterState == .new && response.clusterID == proposed.clusterID
-                    && response.members.contains { $0.id == proposed.memberID }
-                return isInitialMember ? proposed.memberID : Self.member(at: urls, among: response.members)?.id ?? .none
-            }
+            responses.clusters[position].memberID = try await ownID(in: response, as: proposed)
         }
         return (proposed, responses)
+    }
+
+    /// Returns this member's ID in a reported cluster, or `.none`. It can differ from the one that the flags give.
+    func ownID(in response: Membership, as proposed: Membership) async throws -> MemberID {
+        // A member keeps its ID when its URLs change.
+        let isInitialMember: Bool =
+            configuration.initialClusterState == .new && response.clusterID == proposed.clusterID
+            && response.members.contains { $0.id == proposed.memberID }
+        if isInitialMember { return proposed.memberID }
+
+        // As in etcd, the URLs in --initial-cluster identify this member. The advertised URLs may be defaults.
+        let urls: [ServerURL] = (proposed.own?.peerURLs ?? []).compactMap { try? ServerURL($0) }
+        return try await NIOThreadPool.singleton.runIfActive {
+            Self.member(at: urls, among: response.members)?.id ?? MemberID.none
+        }
     }
 
     /// Queries one URL after the other, until a member with data responds. Its response is the first in the result.
@@ -194,7 +200,7 @@ final class PeerQuestions: Sendable {
 
     // MARK: The network
 
-    private func fetch(
+    func fetch(
         _ urls: [ServerURL], timeout: TimeAmount
     ) async throws -> (cluster: Membership, response: FetchedMembers) {
         let response = try await PeerNetwork.fetchMembers(from: urls, tls: tls, timeout: timeout, group: group)
@@ -222,7 +228,7 @@ final class PeerQuestions: Sendable {
         }
     }
 
-    private func listening<Result>(
+    func listening<Result>(
         as member: Membership, _ body: (StartListener) async -> Result
     ) async throws -> Result {
         let listener = StartListener(member)

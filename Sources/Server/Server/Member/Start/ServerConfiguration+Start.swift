@@ -49,6 +49,7 @@ extension ServerConfiguration {
         flags.joins = initialClusterState == .existing
         flags.force = forceNewCluster ? .given : .absent
         flags.repairs = repairsStore
+        flags.needsAllPeers = bootstrapNeedsAll
         flags.expectsCallers = !listenPeerURLs.isEmpty && initialAdvertisePeerURLs.contains { !$0.isDefaultPeerURL }
         // The token with which this member has joined says nothing about data that was restored since.
         flags.tokenBootstrap = joinToken.map { $0.member == pki?.joinedAs ? 0 : $0.bootstrap }
@@ -73,6 +74,7 @@ extension ServerConfiguration {
         remedies.isSetUp = Self.isOfSetUpHost(effectiveDataDirectory)
         remedies.isStoreOnly = storeOnly != nil
         remedies.repairs = repairsStore
+        remedies.namespace = statefulSetNamespace
         remedies.backupLocation = backup.location.address
         remedies.encryptsBackups = !backup.recipients.isEmpty
         remedies.peerScheme = listenPeerURLs.contains(where: \.isSecure) ? "https" : "http"

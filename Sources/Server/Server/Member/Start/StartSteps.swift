@@ -138,7 +138,10 @@ final class StartSteps {
     private func ask(_ question: StartQuestion) throws {
         let questions: PeerQuestions = questions
         switch (question, start.facts.peers.proposed, start.facts.known) {
-        case (.namedPeers, _, _):
+        case (.namedPeers, let proposed?, _):
+            let wait = BootstrapWait(proposed: proposed, questions: questions, ports: earlier.ports)
+            start.facts.peers.named = try StartThread.wait { try await wait.run() }
+        case (.namedPeers, nil, _):
             let (proposed, responses) = try StartThread.wait { try await questions.askNamedPeers() }
             start.facts.peers.proposed = proposed
             start.facts.peers.named = responses

@@ -61,6 +61,12 @@ enum FlagTable {
         .text(
             "initial-cluster-token", "TOKEN", "part of the cluster's identity, to tell clusters apart",
             \.initialClusterToken),
+        .boolean(
+            "bootstrap-needs-all", "create a new cluster only after all members of --initial-cluster have responded",
+            \.bootstrapNeedsAll),
+        .text(
+            "statefulset-namespace", "NAME", "namespace of this member's pod; remedies then use kubectl",
+            \.statefulSetNamespace),
         .boolean("socket-reuse-port", "let another process listen on the same ports (SO_REUSEPORT)", \.reusesPort),
         .custom(
             "socket-reuse-address", "", "listen on addresses in state TIME_WAIT (SO_REUSEADDR); always done",

@@ -59,6 +59,10 @@ package struct ServerConfiguration: Sendable {
     /// Start as the only member of the cluster, with the existing data.
     package var forceNewCluster = false
     package var repairsStore = true
+    /// True if an empty member waits for all members of `initialCluster` before it bootstraps.
+    package var bootstrapNeedsAll = false
+    /// Empty unless the member is a pod of a StatefulSet, and has that pod's name.
+    package var statefulSetNamespace = ""
 
     // Limits.
     /// The quota of live bytes. A negative value means no limit. 0 on the command line means 2 GiB.

@@ -16,6 +16,8 @@ final class RetainedCounters: Sendable {
 
     /// The progress of the store's repair; nil while no repair runs.
     let repair = Mutex<RepairProgress?>(nil)
+    /// The sentence that says whom an empty member waits for; nil unless it waits.
+    let bootstrapWait = Mutex<String?>(nil)
 
     /// The page for scrapes while the member restarts: the last one, with the progress of a repair.
     var pageBetweenMembers: String {
