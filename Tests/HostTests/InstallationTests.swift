@@ -51,6 +51,21 @@ import Testing
         #expect(host.installation.martletctl == "/usr/bin/martletctl")
     }
 
+    @Test func aDirectoryOfTheGroupStaffGetsAWarning() throws {
+        try install(in: "/usr/local/bin")
+        #expect(try host().installation.warning == nil)
+
+        // Only root can give a directory to any group.
+        guard chown(root.path + "/usr/local", 0, 50) == 0 else { return }
+        chmod(root.path + "/usr/local", 0o2775)
+        try host().checkHandMadeSettings()
+        #expect(try host().installation.warning?.text.contains("/usr/local,") == true)
+        #expect(try host().installation.martletctl == "/usr/bin/martletctl")
+
+        chmod(root.path + "/usr/local/bin", 0o777)
+        #expect(throws: PlanRefusal.self) { try host().checkHandMadeSettings() }
+    }
+
     @Test func theTargetOfASymlinkIsCheckedToo() throws {
         try install(in: "/opt/bin")
         try root.write("/shared/martletctl")

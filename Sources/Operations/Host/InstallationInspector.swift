@@ -14,7 +14,9 @@ package enum InstallationInspector {
         facts.filesAtFallbackPath = filesAtFallbackPath(root: root)
 
         if let martletctl = installedMartletctl(root: root), martletctl != facts.martletctl {
-            facts.unprotectedPath = unprotectedPath(leadingTo: martletctl, root: root)
+            let paths = unprotectedPaths(leadingTo: martletctl, root: root)
+            facts.unprotectedPath = paths.first
+            facts.worldWritablePath = paths.first { isWorldWritable(root + $0) }
             if facts.unprotectedPath == nil { facts.martletctl = martletctl }
         }
         return facts
@@ -63,22 +65,26 @@ package enum InstallationInspector {
         return candidates.first { HostFiles.exists(root + $0) }
     }
 
-    /// Returns the first path on the way to a binary, or to the target of its symlink, that another user can write.
-    private static func unprotectedPath(leadingTo binary: String, root: String) -> String? {
+    /// Returns the paths on the way to a binary, or to the target of its symlink, that another user can write.
+    private static func unprotectedPaths(leadingTo binary: String, root: String) -> [String] {
         let target = String(HostFiles.resolved(root + binary).dropFirst(HostFiles.resolved(root).count))
         var top = stat()
-        guard stat(root + "/", &top) == 0 else { return "/" }
+        guard stat(root + "/", &top) == 0 else { return ["/"] }
 
-        return (ancestry(of: binary) + ancestry(of: target)).first { path in
+        return (ancestry(of: binary) + ancestry(of: target)).filter { path in
             var status = stat()
             guard stat(root + path, &status) == 0 else { return true }
 
             // The owner and the group of the top directory are root's.
             let hasOtherOwner = status.st_uid != top.st_uid
             let otherGroupCanWrite = status.st_mode & S_IWGRP != 0 && status.st_gid != top.st_gid
-            let everyoneCanWrite = status.st_mode & S_IWOTH != 0
-            return hasOtherOwner || otherGroupCanWrite || everyoneCanWrite
+            return hasOtherOwner || otherGroupCanWrite || isWorldWritable(root + path)
         }
+    }
+
+    private static func isWorldWritable(_ path: String) -> Bool {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IWOTH != 0
     }
 
     /// For `/opt/bin`, returns `/opt` and `/opt/bin`.

@@ -166,6 +166,7 @@ package struct HostCommand {
     }
 
     private func execute(_ plan: HostPlan, on host: HostFacts) async throws {
+        host.installation.warning?.print()
         Self.show(plan.summary)
         guard !isDryRun else {
             let texts = plan.texts(on: host.layout)

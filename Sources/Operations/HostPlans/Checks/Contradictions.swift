@@ -17,7 +17,7 @@ extension HostFacts {
         }
 
         // A host that is already set up keeps working, and k3s' unit does not run the unprotected binary.
-        if record == nil, let path = installation.unprotectedPath {
+        if record == nil, let path = installation.worldWritablePath {
             throw PlanRefusal(
                 "systemd runs martletctl as root, but other users can write to \(path): install the binaries in a "
                     + "directory that only root can write")
