@@ -35,20 +35,23 @@ package enum HTTPClient {
 
     /// Sends a request and returns the response. Throws UNAVAILABLE if the response is not complete within `timeout`.
     package static func send(
-        _ request: Request, to endpoint: Endpoint, tls: TLSConfiguration? = nil, timeout: TimeAmount = .seconds(60),
-        group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
+        _ request: Request, to endpoint: Endpoint, through proxy: HTTPProxy? = nil, tls: TLSConfiguration? = nil,
+        timeout: TimeAmount = .seconds(60), group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
     ) async throws(ClientError) -> Response {
-        try await send([request], to: endpoint, tls: tls, timeout: timeout, group: group)[0]
+        try await send([request], to: endpoint, through: proxy, tls: tls, timeout: timeout, group: group)[0]
     }
 
     /// Sends requests on one connection, each after the response to the previous one.
     package static func send(
-        _ requests: [Request], to endpoint: Endpoint, tls: TLSConfiguration? = nil, timeout: TimeAmount = .seconds(60),
-        group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
+        _ requests: [Request], to endpoint: Endpoint, through proxy: HTTPProxy? = nil, tls: TLSConfiguration? = nil,
+        timeout: TimeAmount = .seconds(60), group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
     ) async throws(ClientError) -> [Response] {
         let security = try endpoint.tlsSource(tls, protocols: ["http/1.1"])
         let host =
             if case .tcp(let host, let port) = endpoint.address { ServerAddress.join(host, port) } else { "localhost" }
+        let address = (proxy?.endpoint ?? endpoint).address
+        let sent: [Request] =
+            if let proxy, security == nil { requests.map { proxy.forwarding($0, to: host) } } else { requests }
 
         let loop = group.next()
         let responses = loop.makePromise(of: [Response].self)
@@ -56,17 +59,20 @@ package enum HTTPClient {
         defer { deadline.cancel() }
 
         do {
-            let channel = try await OutgoingChannel.connect(to: endpoint.address, on: loop, timeout: timeout) {
-                channel in
+            let channel = try await OutgoingChannel.connect(to: address, on: loop, timeout: timeout) { channel in
                 let pipeline = channel.pipeline.syncOperations
+                if let proxy, security != nil {
+                    try pipeline.addHandler(HTTPProxy.Tunnel(through: proxy, to: host) { responses.fail($0) })
+                }
                 if let security { try pipeline.addHandler(TLSHandler(source: security)) }
                 try pipeline.addHTTPClientHandlers()
-                try pipeline.addHandler(Exchange(requests, host: host, responses))
+                try pipeline.addHandler(Exchange(sent, host: host, responses))
             }
             defer { channel.close(promise: nil) }
             return try await responses.futureResult.get()
         } catch {
             responses.fail(error)
+            if let refusal = error as? ClientError { throw refusal }
             throw ClientError(.unavailable, "HTTP: \(RPCChannel.reason(error))")
         }
     }

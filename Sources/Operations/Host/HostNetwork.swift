@@ -16,6 +16,7 @@ package enum HostNetwork {
     }
 
     /// This host's addresses. IPv4 comes before IPv6, and within each the default route's interface comes first.
+    /// Addresses that will soon be gone come last.
     package static var addresses: [String] { addresses(of: nil) }
 
     /// - Parameter interface: Nil for all interfaces that other hosts can reach.
@@ -48,7 +49,29 @@ package enum HostNetwork {
             found.append((rank, text(bytes)))
         }
 
-        return found.sorted { $0.rank < $1.rank }.map(\.address)
+        let ranked = found.sorted { $0.rank < $1.rank }.map(\.address)
+        let shortLived = shortLivedAddresses(in: (try? HostFiles.read("/proc/net/if_inet6")) ?? "")
+        return ranked.filter { !shortLived.contains($0) } + ranked.filter { shortLived.contains($0) }
+    }
+
+    /// Returns the IPv6 addresses that are temporary (RFC 8981) or deprecated.
+    ///
+    /// - Parameter table: The kernel's list. Each line has an address in 32 digits, and its flags in the fifth field.
+    static func shortLivedAddresses(in table: String) -> [String] {
+        let temporaryFlag = 0x01
+        let deprecatedFlag = 0x20
+
+        return table.split(separator: "\n").compactMap { line -> String? in
+            let fields = line.split(separator: " ")
+            guard fields.count > 4, let flags = Int(fields[4], radix: 16),
+                flags & (temporaryFlag | deprecatedFlag) != 0,
+                var address = UInt128(fields[0], radix: 16)?.bigEndian
+            else { return nil }
+
+            var bytes = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+            inet_ntop(AF_INET6, &address, &bytes, socklen_t(INET6_ADDRSTRLEN))
+            return text(bytes)
+        }
     }
 
     /// Returns the URLs that accept a TCP connection.

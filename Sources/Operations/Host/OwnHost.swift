@@ -89,7 +89,9 @@ package struct OwnHost {
 
     /// The variables with which the service reaches its bucket.
     package var bucketVariables: [String: String] {
-        service.variables.filter { $0.key.hasPrefix("ETCD_BACKUP_S3_") || $0.key.hasPrefix("AWS_") }
+        service.variables.filter { name, _ in
+            name.hasPrefix("ETCD_BACKUP_S3_") || name.hasPrefix("AWS_") || ServiceEnvironment.isOfProxy(name)
+        }
     }
 
     /// A cluster with join tokens has the administrator's files in its data directory. `martlet-certificates` puts a

@@ -18,7 +18,7 @@ package enum Program {
         status: Int32, output: String
     ) {
         var environment = ProcessInfo.processInfo.environment.filter { name, _ in
-            name.hasPrefix("AWS_") || name.lowercased().hasSuffix("_proxy") || name == "TMPDIR"
+            name.hasPrefix("AWS_") || ServiceEnvironment.isOfProxy(name) || name == "TMPDIR"
         }
         environment.merge(settings.values) { $1 }
         environment.merge(["PATH": searchPath, "HOME": "/root", "LC_ALL": "C.UTF-8"]) { $1 }

@@ -29,6 +29,16 @@ extension StepRunner {
         }
     }
 
+    func checkBucket(_ settings: Settings) async throws {
+        do {
+            try await ServiceEnvironment.asMember { try BackupInspector(settings, keys: []).checkWriting() }
+        } catch {
+            throw CommandError.failure(
+                "\(error)\nThe service takes its proxy and its AWS variables from /etc/default/martlet, not from your "
+                    + "shell.")
+        }
+    }
+
     /// Writes a key, and restores the backups with the host's recovery file until they contain that key.
     func trialRestore(_ settings: Settings) async throws {
         let location = settings[Settings.location] ?? ""

@@ -159,7 +159,7 @@ final class StepRunner {
                 Line("warning", "\(error)").print()
             }
         case .checkBucket(let settings, let mayFail):
-            do { try BackupInspector(settings, keys: []).checkWriting() } catch  where mayFail {
+            do { try await checkBucket(settings) } catch  where mayFail {
                 Line("warning", "this host cannot write the backups while it is the leader: \(error)").print()
             }
         case .writeAttachment(let path, let text):
@@ -168,12 +168,14 @@ final class StepRunner {
         case .put(let key, let value): try await put(key, value)
         case .delete(let key): try await StoreConnector.withClient { try await $0.remove(key) }
         case .sendTestMessage(let notifyURL, let heartbeatURL):
-            if !notifyURL.isEmpty { try await Receiver(notifyURL, flag: "--notify").postTest() }
-            if !heartbeatURL.isEmpty { try await Receiver(heartbeatURL, flag: "--heartbeat").fetch() }
+            if !notifyURL.isEmpty { try await Receiver(notifyURL, flag: "--notify", isTestOfTimer: true).postTest() }
+            if !heartbeatURL.isEmpty {
+                try await Receiver(heartbeatURL, flag: "--heartbeat", isTestOfTimer: true).fetch()
+            }
             Line("notify", notifyURL.isEmpty ? "test heartbeat sent" : "test notification sent").print()
         case .checkClosed: try await checkClosed()
         case .checkK3s(let uid): try await checkK3s(uid: uid)
-        case .trialRestore(let settings): try await trialRestore(settings)
+        case .trialRestore(let settings): try await ServiceEnvironment.asMember { try await trialRestore(settings) }
         case .invite(let replaced, let seconds): try await invite(replacing: replaced, seconds: seconds)
         case .inviteStoreOnly(let replaced, let seconds):
             try await inviteStoreOnly(replacing: replaced, seconds: seconds)

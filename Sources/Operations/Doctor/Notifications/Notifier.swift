@@ -33,7 +33,7 @@ package struct Notifier {
         let usesSettings = options.timer || testsOwnURLs
         func receiver(_ given: String?, _ setting: String, _ flag: String) throws(CommandError) -> Receiver? {
             guard let url = given ?? (usesSettings && !setting.isEmpty ? setting : nil) else { return nil }
-            return try Receiver(url, flag: flag)
+            return try Receiver(url, flag: flag, isTestOfTimer: testsOwnURLs)
         }
 
         self.options = options

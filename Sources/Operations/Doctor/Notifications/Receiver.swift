@@ -2,7 +2,6 @@ import MartletClient
 import MartletHost
 import MartletPrimitives
 package import MartletToolSupport
-import MartletTransport
 import NIOCore
 
 /// The URL of `--notify` or `--heartbeat`. Its path is usually the only secret, so no error repeats more than the host.
@@ -11,41 +10,29 @@ package struct Receiver {
 
     let url: String
     private let flag: String
-    private let endpoint: Endpoint
-    private let target: String
-    private let headers: [(String, String)]
+    private let parts: WebURL
+    private let isTestOfTimer: Bool
 
-    package init(_ url: String, flag: String) throws(CommandError) {
-        let refusal = CommandError.badArguments("\(flag) takes a URL with http:// or https://, and without spaces")
-        guard let scheme = ServerURL.scheme(of: url), scheme == .http || scheme == .https,
-            url.utf8.allSatisfy({ (0x21...0x7e).contains($0) }), url.dropFirst(scheme.rawValue.count).hasPrefix("://")
-        else { throw refusal }
-
-        let rest = url.dropFirst(scheme.rawValue.count + 3).prefix { $0 != "#" }
-        let authority = rest.prefix { $0 != "/" && $0 != "?" }
-        let at = authority.lastIndex(of: "@")
-        let host = at.map { authority[$0...].dropFirst() } ?? authority
-        guard let server = try? ServerURL("\(scheme)://\(host)", defaultPort: scheme == .https ? "443" : "80"),
-            server.host != "", let endpoint = Endpoint(server.description)
-        else { throw refusal }
-
-        var headers = [("User-Agent", "martletctl")]
-        if let at {
-            let user = authority[..<at]
-            let pair = Self.unescaped(user) + (user.contains(":") ? [] : [UInt8(ascii: ":")])
-            headers.append(("Authorization", "Basic " + String(decoding: Base64.standard.encode(pair), as: UTF8.self)))
+    /// - Parameter isTestOfTimer: True to ignore the shell's proxy, which the doctor's timer would not have.
+    package init(_ url: String, flag: String, isTestOfTimer: Bool = false) throws(CommandError) {
+        guard let parts = WebURL(url) else {
+            throw .badArguments("\(flag) takes a URL with http:// or https://, and without spaces")
         }
 
-        let path = String(rest[authority.endIndex...])
         self.url = url
         self.flag = flag
-        self.endpoint = endpoint
-        self.headers = headers
-        target = path.hasPrefix("/") ? path : "/" + path
+        self.parts = parts
+        self.isTestOfTimer = isTestOfTimer
+    }
+
+    private var endpoint: Endpoint { parts.endpoint }
+
+    private var headers: [(String, String)] {
+        [("User-Agent", "martletctl")] + (parts.authorization.map { [("Authorization", $0)] } ?? [])
     }
 
     func post(_ text: String) async throws(CommandError) {
-        var request = HTTPClient.Request(method: "POST", target, body: Array(text.utf8))
+        var request = HTTPClient.Request(method: "POST", parts.target, body: Array(text.utf8))
         request.headers = headers
         request.contentType = "text/plain; charset=utf-8"
         try await send(request)
@@ -56,7 +43,7 @@ package struct Receiver {
     }
 
     package func fetch() async throws(CommandError) {
-        var request = HTTPClient.Request(target)
+        var request = HTTPClient.Request(parts.target)
         request.headers = headers
         try await send(request)
     }
@@ -65,7 +52,9 @@ package struct Receiver {
         let response: HTTPClient.Response
         do throws(ClientError) {
             response = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout)
-        } catch { throw CommandError(.badConnection, "\(flag): cannot reach \(endpoint): \(error)") }
+        } catch {
+            response = try await sendThroughProxy(request, after: "\(flag): cannot reach \(endpoint): \(error)")
+        }
 
         // Healthchecks sends this response for a check that does not exist.
         if response.text.trimmed == "OK (not found)" {
@@ -80,18 +69,33 @@ package struct Receiver {
         }
     }
 
-    /// Decodes `%XX`.
-    private static func unescaped(_ text: Substring) -> [UInt8] {
-        var bytes: [UInt8] = []
-        var rest = text
-        while let first = rest.popFirst() {
-            if first == "%", rest.count >= 2, let byte = UInt8(rest.prefix(2), radix: 16) {
-                bytes.append(byte)
-                rest = rest.dropFirst(2)
-            } else {
-                bytes += first.utf8
-            }
+    /// The proxy is the second choice, because it often cannot reach a receiver on the local network, and k3s'
+    /// `NO_PROXY` has no reason to list that receiver.
+    private func sendThroughProxy(
+        _ request: HTTPClient.Request, after failure: String
+    ) async throws(CommandError) -> HTTPClient.Response {
+        let proxy: HTTPProxy?
+        do throws(CommandError) {
+            proxy = try parts.proxy(in: ServiceEnvironment.forNotifications(isTestOfTimer: isTestOfTimer))
+        } catch {
+            throw CommandError(.badConnection, "\(failure). \(error.message)")
         }
-        return bytes
+
+        guard let proxy else {
+            guard isTestOfTimer else { throw CommandError(.badConnection, failure) }
+            throw CommandError(.badConnection, "\(failure). If it needs a proxy, set that in /etc/default/martlet")
+        }
+
+        let prefix = "\(failure). Through the proxy \(proxy.endpoint)"
+        let response: HTTPClient.Response
+        do throws(ClientError) {
+            response = try await HTTPClient.send(request, to: endpoint, through: proxy, timeout: Self.timeout)
+        } catch {
+            throw CommandError(.badConnection, "\(prefix): \(error)")
+        }
+
+        // Such a status may be the proxy's own.
+        guard response.status < 400 else { throw CommandError(.badConnection, "\(prefix): status \(response.status)") }
+        return response
     }
 }
