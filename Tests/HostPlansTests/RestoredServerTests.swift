@@ -120,6 +120,57 @@ import Testing
         #expect(K3sUpgrade.latest(in: [retried, downgraded]) == retried.upgrade)
     }
 
+    @Test(arguments: [("v1.36.1+k3s1", true), (nil, true), ("v1.35.2+k3s1", false), ("v1.35.2-k3s1", false)])
+    func aPlanThatMayUpgradeIsNamedAndKept(version: String?, isNamed: Bool) throws {
+        var backup = backup(record(release: "v1.35.2+k3s1"))
+        backup.upgradeOrders.plans = [.init(path: "upgrades/servers", version: version)]
+        let plan = try HostPlan.restore(RestoreRequest(), from: backup, on: host.found)
+
+        #expect(plan.summary.contains { $0.text.contains("upgrades/servers") } == isNamed)
+        #expect(!plan.texts(on: HostLayout()).joined().contains("upgrades/servers"))
+    }
+
+    @Test func k3sNeverStartsOnPlansThatAreToBeDropped() throws {
+        var backup = backup(record(release: "v1.35.2+k3s1"))
+        backup.upgradeOrders.plans = [.init(path: "upgrades/servers", version: nil)]
+        var request = RestoreRequest()
+        request.dropsUpgradePlans = true
+        let deletion = Step.delete(key: UpgradeOrders.planPrefix + "upgrades/servers")
+
+        var restored = host
+        try restored.run(try HostPlan.restore(request, from: backup, on: host.found).steps) { state in
+            let hasPlans = state.done.contains(.mark(.restored)) && !state.done.contains(deletion)
+            if hasPlans { #expect(!state.found.isK3sWanted) }
+        }
+
+        #expect(restored.done.contains(deletion))
+        #expect(restored.found.enabled.contains(.k3s))
+        #expect(request.command(choosing: backup.choice).hasSuffix("--without-upgrade-plans"))
+    }
+
+    @Test(arguments: [("1.35.2", true), ("1.36.1", false)])
+    func theLastLineNamesTheDowngradeOfOtherServers(installed: String, isNamed: Bool) throws {
+        let host = host.changed { $0.found.k3s.version = installed }
+        var backup = backup(record(release: "v1.35.2+k3s1"))
+        backup.members = [ModelHost.partner, ModelHost.third]
+        let plan = try HostPlan.restore(RestoreRequest(), from: backup, on: host.found)
+
+        let last = try #require(plan.steps.last)
+        #expect("\(last)".contains("If pi2 or pi3 has a newer k3s than 1.35.2") == isNamed)
+    }
+
+    @Test(arguments: [("1.35.2", false), ("1.36.1", true)])
+    func joinWarnsOfAnotherVersion(installed: String, warns: Bool) throws {
+        var invitation = ModelHost.invitation
+        invitation.server = record(release: "v1.35.2+k3s1")
+        var host = ModelHost.onSQLite.found
+        host.k3s.version = installed
+        host.responding = Set(invitation.peerURLs)
+
+        let warnings = try HostPlan.join(invitation, SetupRequest(), on: host).summary.filter { $0.topic == "warning" }
+        #expect(warnings.contains { $0.text.contains("INSTALL_K3S_VERSION=v1.35.2+k3s1") } == warns)
+    }
+
     @Test(arguments: ["1.35.2", "1.36.1"])
     func anotherVersionGetsAWarningAndNoRefusal(installed: String) throws {
         let host = host.changed { $0.found.k3s.version = installed }

@@ -76,6 +76,32 @@ import Testing
         #expect(network.severity == .warning && network.problem.contains("cluster-cidr was 10.244.0.0/16"))
     }
 
+    @Test(arguments: [
+        ("v1.36.1+k3s1", []), ("", []), ("v1.36.2+k3s1", [.note]), ("v1.35.9+k3s1", [.note]),
+        ("v1.34.9+k3s1", [Finding.Severity.warning]),
+    ])
+    func theDoctorComparesTheVersionsOfK3s(other: String, expected: [Finding.Severity]) {
+        var records = [ServerRecord(), ServerRecord()]
+        records[0].release = "v1.36.1+k3s1"
+        records[1].release = other
+
+        #expect(ServerCheck(host: HostFacts(), records: records).findings.map(\.severity) == expected)
+    }
+
+    @Test func aStaleTokenOfTheUserIsNamedByItsPlace() throws {
+        try root.install(k3sFlags: "--token old-secret")
+        try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
+        var check = ServerCheck(host: try HostInspector.files(root: root.path))
+        #expect(check.findings.isEmpty)
+
+        check.isOwnTokenStale = true
+        #expect(
+            check.findings.map(\.remedy) == ["Update or remove the setting token in the unit k3s.service, and run:"])
+
+        check.hasSavedToken = false
+        #expect(check.findings.map(\.rule) == ["recovery-file-stale"])
+    }
+
     @Test func keysFromSeveralFilesAreCombined() throws {
         var secrets = EncryptedSecrets()
         let files = ["new", "unused", "old"].map { name in

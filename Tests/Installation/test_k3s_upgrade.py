@@ -1,6 +1,7 @@
 """An upgrade of k3s goes wrong, and is undone. `make test-k3s` runs this on a real k3s."""
 import base64
 import json
+import unittest
 
 from hosts import NAMES
 from k3s_hosts import OWN_KEY, REAL_K3S, SECRETS, K3sHost
@@ -9,12 +10,21 @@ from test_embedded_etcd import ETCD, FINALIZERS, SETUP, is_long
 from test_walk import BACKUPS, HostCase
 from waiting import eventually
 
+DOCTOR = "martletctl doctor || true"
 FLAGS = "--secrets-encryption --service-cidr 10.96.0.0/16"
 # The same k3s under a later version number.
 NEXT_RELEASE = """#!/bin/sh
 [ "$1" != --version ] || exec echo k3s version v1.99.0+k3s1
 exec /opt/k3s "$@"
 """
+# system-upgrade-controller has these objects while it upgrades a node. Only its own pod lacks a Plan's label.
+OF_PLAN = {"upgrade.cattle.io/controller": "controller", "upgrade.cattle.io/plan": "servers"}
+UPGRADE_OBJECTS = [
+    ("upgrade.cattle.io/plans", "upgrade.cattle.io/v1", "Plan", "servers", {}),
+    ("jobs", "batch/v1", "Job", "apply-servers", OF_PLAN),
+    ("pods", "v1", "Pod", "apply-servers-x", OF_PLAN),
+    ("pods", "v1", "Pod", "controller", {"upgrade.cattle.io/controller": "controller"}),
+]
 
 
 class K3sUpgrade(HostCase):
@@ -34,10 +44,22 @@ class K3sUpgrade(HostCase):
         self.assertEqual(self.host.objects() & {"saved", "before", "after"}, set(names))
         eventually(self.host.run, SECRETS)
 
+    def order_upgrade(self) -> None:
+        for resource, version, kind, name, labels in UPGRADE_OBJECTS:
+            metadata = {"name": name, "namespace": "system-upgrade", "uid": name, "labels": labels}
+            value = json.dumps({"apiVersion": version, "kind": kind, "metadata": metadata})
+            self.host.run(f"martletctl put /registry/{resource}/system-upgrade/{name} '{value}'")
+
+    def upgrade_keys(self) -> list[str]:
+        keys: list[str] = self.host.run("martletctl get --prefix --keys-only /registry/").split()
+        return [key for key in keys if "/system-upgrade/" in key and "/events/" not in key]
+
     def test_way_back_from_an_upgrade_without_flags(self) -> None:
         host = self.host
         [save] = blocks("docs/operating/k3s-upgrade.md", "Keep a snapshot")
+        [dry_run] = blocks("docs/operating/k3s-upgrade.md", "")
         [go_back] = blocks("docs/operating/k3s-upgrade.md", "Go back with one server")
+        [stay_back] = blocks("docs/operating/k3s-upgrade.md", "With system-upgrade-controller")
         host.install_k3s(FLAGS)
         release = host.run("k3s --version").split()[2]
         self.command(host, f"{SETUP}; k3s kubectl create configmap saved\n{save}")
@@ -50,6 +72,7 @@ class K3sUpgrade(HostCase):
             mkdir -p /opt; mv /usr/bin/k3s /opt; install next /usr/bin/k3s
             k3s kubectl create configmap before; systemctl stop k3s
         """)
+        self.order_upgrade()
         host.install_k3s(FLAGS)
         host.run("k3s kubectl create configmap after; systemctl stop k3s")
 
@@ -58,12 +81,16 @@ class K3sUpgrade(HostCase):
         host.run(f"martletctl record-server; ! {SECRETS}")
         self.assertRegex(self.changed_settings(), "secrets-encryption was true.*service-cidr was 10.96.0.0/16")
         self.assertIn("k3s lacks service-cidr=10.96.0.0/16", self.await_backup())
-        self.assertIn(f"INSTALL_K3S_VERSION={release}", self.command(host, go_back.strip() + " --dry-run"))
+        plan = self.command(host, dry_run)
+        self.assertIn(f"INSTALL_K3S_VERSION={release}", plan)
+        self.assertRegex(plan, "warning .*system-upgrade/servers")
         self.command(host, "martletctl accept-k3s-settings")
         self.assertEqual(self.changed_settings(), "")
 
         host.run("systemctl stop k3s; mv /opt/k3s /usr/bin")
-        self.assertNotIn("INSTALL_K3S_VERSION", self.command(host, go_back.strip() + " --yes"))
+        self.assertNotIn("INSTALL_K3S_VERSION", self.command(host, stay_back.strip() + " --yes"))
+        self.assertEqual(self.upgrade_keys(), ["/registry/pods/system-upgrade/controller"])
+        host.run("systemctl is-enabled k3s")
         self.expect("saved", "before")
         self.assertEqual(self.changed_settings(), "")
         self.await_backup()
@@ -72,6 +99,29 @@ class K3sUpgrade(HostCase):
         output = self.command(host, f"martletctl restore {save.split()[-1]} --yes")
         self.assertRegex(output, rf"{BACKUPS} has newer data of this cluster, up to revision \d{{10}}")
         self.expect("saved")
+
+    @is_long
+    @unittest.skipIf(REAL_K3S, "the test imitates the rotation, which k3s 1.22 lacks")
+    def test_second_server_with_another_version_and_an_old_token(self) -> None:
+        first, second = self.host, K3sHost(self, NAMES[1], self.nas)
+        first.install_k3s()
+        self.command(first, SETUP)
+        second.run("sed -i 's/version v1.36/version v1.38/' /usr/bin/k3s")
+        second.install_k3s()
+
+        self.assertRegex(self.command(second, self.invite(first) + " --yes"), "warning +k3s 1.38")
+        self.assertIn("WARNING: The servers' versions of k3s differ", first.run(DOCTOR))
+        self.assertNotIn("k3s-token-stale", second.run(DOCTOR))
+
+        first.run("""
+            martletctl del --prefix /bootstrap/
+            echo K10abc::server:rotated >/var/lib/rancher/k3s/server/token; systemctl restart k3s
+        """)
+        self.assertNotIn("k3s-token-stale", first.run(DOCTOR))
+        self.assertIn("k3s-token-stale", second.run(DOCTOR))
+
+        self.command(second, "martletctl setup --yes; systemctl restart k3s")
+        self.assertNotIn("k3s-token-stale", second.run(DOCTOR))
 
     @is_long
     def test_snapshots_of_every_format(self) -> None:

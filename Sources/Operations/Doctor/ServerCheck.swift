@@ -8,6 +8,7 @@ import MartletHostPlans
 struct ServerCheck {
     static let rules: [Rule] = [
         .recoveryFileStale, .electionTimers, .k3sSettingsChanged, .k3sSettingsDiffer, .serverRecordIncomplete,
+        .k3sVersionsDiffer, .k3sTokenStale,
     ]
 
     let host: HostFacts
@@ -15,6 +16,8 @@ struct ServerCheck {
     var records: [ServerRecord] = []
     /// False if the store has k3s data that no saved token decrypts.
     var hasSavedToken = true
+    /// True if the token of k3s' next start on this host does not decrypt that data.
+    var isOwnTokenStale = false
 
     mutating func read(through client: EtcdClient) async throws {
         let stored = try await ServerRecords.read(through: client, with: host.allKeys)
@@ -26,9 +29,13 @@ struct ServerCheck {
         for token in stored.flatMap({ $0.record?.tokens ?? [] }) + (host.recoveryFile(.identity)?.k3sTokens ?? []) {
             if try await client.entry(StoreInspector.bootstrapKey(of: token)) != nil { hasSavedToken = true }
         }
+
+        if let token = host.k3s.handMadeSecret ?? host.k3s.token {
+            isOwnTokenStale = try await client.entry(StoreInspector.bootstrapKey(of: token)) == nil
+        }
     }
 
-    var findings: [Finding] { [token, change, timers, contradiction, gap].compactMap { $0 } }
+    var findings: [Finding] { [token, staleToken, change, timers, contradiction, versions, gap].compactMap { $0 } }
 
     private var token: Finding? {
         guard !hasSavedToken else { return nil }
@@ -37,6 +44,41 @@ struct ServerCheck {
             why: "On a new machine, k3s cannot read a restored store without that token.",
             remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
             command: "martletctl setup")
+    }
+
+    /// Without a saved token, `setup` has none to give to k3s, and the rule above names the first step.
+    private var staleToken: Finding? {
+        guard isOwnTokenStale, hasSavedToken, host.k3s.program != nil, host.isK3sAttached else { return nil }
+
+        var remedy = "This gives k3s the current token, and restarts it:"
+        if let setting = host.k3s.handMadeToken {
+            remedy = "Update or remove the setting \(setting.name) in \(setting.origin), and run:"
+        }
+        return Finding(
+            .warning, .k3sTokenStale, "The token of this server's k3s does not decrypt the cluster's data.",
+            why: "That happens after a rotation. A running k3s continues, but it will fail at its next start.",
+            remedy: remedy, command: "martletctl setup")
+    }
+
+    /// Kubernetes' version skew policy lets the API servers of a cluster differ by one minor version.
+    private var versions: Finding? {
+        let known = records.filter { !$0.release.isEmpty }.sorted { $0.name < $1.name }
+        guard known.map(\.release).distinct.count > 1 else { return nil }
+
+        var severity = Finding.Severity.note
+        var why = "That is normal only during an upgrade. The newer k3s may write data that the older one cannot read."
+        let minors = known.compactMap(\.minorVersion)
+        if let oldest = minors.min(), let newest = minors.max(), newest - oldest > 1 {
+            severity = .warning
+            why = "Kubernetes does not support API servers that are more than one minor version apart."
+        }
+
+        let list = known.map { "\($0.name) has \($0.release)" }.joined(separator: ", ")
+        return Finding(
+            severity, .k3sVersionsDiffer, "The servers' versions of k3s differ: \(list).", why: why,
+            remedy: "Upgrade the older servers, one minor version at a time. To go back instead, follow "
+                + "\"Upgrade k3s\" in the manual. On each server, this shows the installed version:",
+            command: "k3s --version")
     }
 
     /// This rule reads k3s' current settings, so it also fires before k3s restarts, and if k3s fails to start.

@@ -29,6 +29,26 @@ extension Store {
         let keyCount = Int64(count(prefix: "") - count(prefix: "/martlet/"))
         return ClusterFacts(namespace: namespace, keyCount: keyCount, origin: origin)
     }
+
+    package func upgradeOrders() throws -> UpgradeOrders {
+        var orders = UpgradeOrders()
+        var namespaces: [Substring] = []
+        try forEach(prefix: UpgradeOrders.planPrefix) { key, value in
+            let path = key.dropFirst(UpgradeOrders.planPrefix.count)
+            let version = (try? JSONValue(parsing: value))?["spec"]?["version"]?.string
+            orders.plans.append(UpgradeOrders.Plan(path: String(path), version: version))
+            namespaces.append(path.prefix { $0 != "/" })
+        }
+
+        for prefix in namespaces.distinct.flatMap({ ["/registry/jobs/\($0)/", "/registry/pods/\($0)/"] }) {
+            try forEach(prefix: prefix) { key, value in
+                // An encrypted object shows only its name, which the controller begins with "apply".
+                let hasLabel = ObjectHeader(value).map { $0.labels[UpgradeOrders.planLabel] != nil }
+                if hasLabel ?? key.hasPrefix(prefix + "apply-") { orders.workloadKeys.append(key) }
+            }
+        }
+        return orders
+    }
 }
 
 extension ClusterFacts {

@@ -47,6 +47,7 @@ extension Step {
         // The value is the public half of a key that stays, or the origin of the store's data. Both remain true.
         case .put: .unneeded
         // The key belongs to a used join code, or to the volatile store, which writes it again when it starts.
+        // A restore deletes keys only after its point of no return.
         case .delete: .unneeded
         // An empty directory and an additional snapshot change nothing for k3s.
         case .makeDirectory, .prepareDirectory, .saveEtcd: .unneeded

@@ -101,6 +101,8 @@ package struct BackupInspector {
 
         var settings = backup.settings
         settings[Settings.location] = location
+        if settings.hasBucket { ServiceEnvironment.adoptProxyOfMember() }
+
         // A new machine lacks the files that the settings name for a bucket, so they are taken from the recovery file.
         let scratch = try TemporaryDirectory("bucket", in: scratchParent)
         defer { scratch.remove() }
@@ -220,6 +222,7 @@ package struct BackupInspector {
         let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
         backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
         backup.cluster = try store.cluster()
+        backup.upgradeOrders = try store.upgradeOrders()
         return try SavedServer(store, keys: keys)
     }
 

@@ -64,6 +64,7 @@ extension HostPlan {
             plan.tell("data", "k3s gets \(cluster.title(now: host.now))")
         }
         transfer?.describe(in: &plan)
+        if let record = invitation.server { plan.warnOfOtherVersion(than: record, on: host) }
         plan.summary += invitation.electionPlan(on: host).summary
         if let metrics = member.metrics { plan.summary.append(metrics.summary) }
 
@@ -100,6 +101,17 @@ extension HostPlan {
         let secrets = invitation.expectedSecrets(on: host)
         try plan.goOnAsSetup(request, with: invitation.expectedStore, secrets: secrets, on: host)
         return plan
+    }
+
+    /// A newer k3s upgrades the cluster's data, which repeats an upgrade that a restore has just undone.
+    private mutating func warnOfOtherVersion(than record: ServerRecord, on host: HostFacts) {
+        let installed = host.k3s.version
+        guard !installed.isEmpty, !record.version.isEmpty, installed != record.version else { return }
+
+        tell(
+            "warning",
+            "k3s \(installed) would start on the data of k3s \(record.version). To keep the cluster on one version, "
+                + "first \(record.installationAdvice)")
     }
 
     /// Adds the step that prepares the cluster's backup directory. A code without a directory stands for a bucket.

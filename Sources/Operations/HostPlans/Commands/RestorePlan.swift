@@ -5,6 +5,8 @@ package struct RestoreRequest: Sendable {
     package var toRevision: Int64?
     /// True to restore the last moment before the latest upgrade of k3s.
     package var isBeforeUpgrade = false
+    /// True to delete the backup's `UpgradeOrders` before k3s starts.
+    package var dropsUpgradePlans = false
     package var history: String?
     package var chain: String?
     package var key: RecoveryFile?
@@ -30,6 +32,7 @@ package struct RestoreRequest: Sendable {
         words += options.flatMap { option in option.value.map { [option.flag, $0] } ?? [] }
         words += (ignoresMembers ? ["--ignore-members"] : []) + (endsHistory ? ["--end-history"] : [])
         words += keepsK3sSettings ? ["--keep-k3s-settings"] : []
+        if dropsUpgradePlans { words.append("--without-upgrade-plans") }
         return words.map(Settings.shellWord).joined(separator: " ").filter { !$0.isNewline }
     }
 }
@@ -90,6 +93,7 @@ extension HostPlan {
         inheritance.elections = inheritance.server?.elections
         let server = RestoredServer(request, from: backup, on: host)
         inheritance.dataSettings = server.settings
+        inheritance.droppedKeys = if request.dropsUpgradePlans { backup.upgradeOrders.keys } else { [] }
 
         // Describe the restore to the user.
         var plan = HostPlan(summary: backup.summary)
@@ -118,6 +122,10 @@ extension HostPlan {
 
         // Stop the services, and replace the data.
         plan.steps += host.stopping([.k3s, .volatileStore, .martlet])
+        if !inheritance.droppedKeys.isEmpty, host.enabled.contains(.k3s) {
+            // After a power cut, k3s must not start on data that still has the Plans.
+            plan.steps.append(.keepFromBoot(.k3s))
+        }
         if !request.ignoresMembers, !others.isEmpty {
             plan.steps.append(.claimRestore(against: others.map(\.peerURL).distinct))
         }
@@ -136,6 +144,7 @@ extension HostPlan {
         }
 
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
+        plan.steps += adviceOnVersions(request, backup, beside: others, on: host).map { .report(Line("next", $0)) }
         if let third = others.first(where: \.isStoreOnly) {
             let command: String = "martletctl invite --store-only"
             plan.steps.append(
@@ -270,6 +279,27 @@ extension HostPlan {
         guard !backup.agentNodes.isEmpty else { return lines }
         let address = isNewServer ? ". If this server has a new address, first change their K3S_URL" : ""
         return lines + ["On \(backup.agentNodes.joined(separator: ", ")): systemctl restart k3s-agent" + address]
+    }
+
+    /// Returns what is left to do if the restore has undone an upgrade of k3s.
+    private static func adviceOnVersions(
+        _ request: RestoreRequest, _ backup: BackupFacts, beside others: [StoreFacts.Member], on host: HostFacts
+    ) -> [String] {
+        var lines: [String] = []
+        if request.dropsUpgradePlans, !backup.upgradeOrders.plans.isEmpty {
+            lines.append("If the upgrade has left a Node cordoned: k3s kubectl uncordon NODE")
+        }
+
+        // A host that has kept a newer k3s upgrades the restored data, so the others need no downgrade.
+        let servers = others.filter { !$0.isStoreOnly }.map(\.title).distinct
+        guard !servers.isEmpty, let record = backup.server, !record.version.isEmpty,
+            ["", record.version].contains(host.k3s.version)
+        else { return lines }
+
+        let downgrade =
+            "If \(servers.joined(separator: " or ")) has a newer k3s than \(record.version), downgrade it before it "
+            + "joins: \(record.installationAdvice)"
+        return lines + [downgrade]
     }
 
     /// Returns the secrets and settings of the restored host. The host's own settings override the recovery file's.

@@ -9,6 +9,8 @@ struct RestoredServer {
     private(set) var lines: [Line] = []
 
     init(_ request: RestoreRequest, from backup: BackupFacts, on host: HostFacts) {
+        lines = backup.upgradeOrders.lines(areDropped: request.dropsUpgradePlans, release: backup.server?.release ?? "")
+
         guard let record = backup.server else { return }
         compareVersion(of: record, on: host)
 
@@ -25,8 +27,7 @@ struct RestoredServer {
 
         warn(
             "k3s \(installed) is installed, and would start on the data of k3s \(record.version). To run the backup's "
-                + "version, first run k3s' installer with your usual flags, INSTALL_K3S_VERSION=\(record.release) and "
-                + "INSTALL_K3S_SKIP_START=true")
+                + "version, first \(record.installationAdvice)")
     }
 
     private mutating func chooseSettings(

@@ -46,6 +46,7 @@ package struct BackupFacts: Sendable {
     package var k3sReleases: [String: String] = [:]
     /// The latest upgrade of k3s before the restored moment.
     package var upgrade: K3sUpgrade?
+    package var upgradeOrders = UpgradeOrders()
     package var secrets = SecretKeys.notEncrypted
     package var serverNodes: [String] = []
     package var agentNodes: [String] = []

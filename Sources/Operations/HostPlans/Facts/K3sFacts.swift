@@ -154,7 +154,9 @@ package struct K3sFacts: Sendable {
     }
 
     /// The setting by which the user gives k3s a token. `token-file` overrides `token`, wherever each is set.
-    var handMadeToken: Setting? { ["token-file", "token"].compactMap(handMade).first { !$0.value.trimmed.isEmpty } }
+    package var handMadeToken: Setting? {
+        ["token-file", "token"].compactMap(handMade).first { !$0.value.trimmed.isEmpty }
+    }
 
     package var handMadeSecret: String? { handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value.trimmed) } }
 }

@@ -38,6 +38,14 @@ extension ServerRecord {
     /// The release without its prefix and suffix, such as `1.36.1`; empty if it is unknown.
     var version: String { String(release.dropFirst().prefix { $0.isNumber || $0 == "." }) }
 
+    /// Kubernetes' minor version, such as 36; nil if it is unknown.
+    package var minorVersion: Int? { version.split(separator: ".").dropFirst().first.flatMap { Int($0) } }
+
+    /// How to give a host this release, without starting it.
+    var installationAdvice: String {
+        "run k3s' installer with your usual flags, INSTALL_K3S_VERSION=\(release) and INSTALL_K3S_SKIP_START=true"
+    }
+
     /// Notes an upgrade if the release has risen. A downgrade keeps the note, because the way back begins with one.
     ///
     /// - Parameter others: The other servers' records. The cluster's upgrade began with its first upgraded server.

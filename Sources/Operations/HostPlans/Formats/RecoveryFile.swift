@@ -35,6 +35,8 @@ package struct RecoveryFile: Equatable, Sendable {
     var meantLocation = ""
     /// Set by a restore: the entries of `SharedSettings` that the restored data depends on, and that k3s lacks.
     var dataSettings: [String: String] = [:]
+    /// Set by a restore: the keys to delete from the restored data before k3s starts.
+    var droppedKeys: [String] = []
     /// The saved server settings for a new server. Only `join` and `restore` set this field.
     package var server: ServerRecord?
     /// The election timers for a new server. Only `join` and `restore` set this field.
@@ -63,6 +65,7 @@ package struct RecoveryFile: Equatable, Sendable {
                 if fields.count == 2, SharedSettings.dataKeys.contains(fields[0]) {
                     dataSettings[fields[0]] = fields[1]
                 }
+            case "dropped-key:": droppedKeys.append(value)
             case "notify:": notifyURL = value
             case "heartbeat:": heartbeatURL = value
             case "other-members:": hadOtherMembers = true
@@ -106,6 +109,7 @@ package struct RecoveryFile: Equatable, Sendable {
         fields += earlierK3sTokens.map { ("earlier-k3s-token", $0) }
         fields += k3sSettings.sorted { $0.key < $1.key }.map { ("k3s-setting", "\($0)=\($1)") }
         fields += dataSettings.sorted { $0.key < $1.key }.map { ("data-setting", "\($0) \($1)") }
+        fields += droppedKeys.filter { !$0.contains(where: \.isWhitespace) }.map { ("dropped-key", $0) }
         fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
         fields += [("meant-for", meantLocation), ("elections", elections?.text ?? "")]
         fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }

@@ -240,6 +240,9 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "Restore the last moment before the latest upgrade of k3s.")
     var beforeUpgrade = false
 
+    @Flag(help: "Delete the Plans of system-upgrade-controller, and their Jobs, so that they repeat no upgrade.")
+    var withoutUpgradePlans = false
+
     @Option(help: ArgumentHelp("Use only the history with this ID, which `backup list` shows.", valueName: "id"))
     var history: String?
 
@@ -275,6 +278,7 @@ struct RestoreCommand: AsyncParsableCommand {
             request.toTime = toTime
             request.toRevision = toRevision
             request.isBeforeUpgrade = beforeUpgrade
+            request.dropsUpgradePlans = withoutUpgradePlans
             request.history = history
             request.chain = chain
             request.address = network.address

@@ -84,6 +84,8 @@ package enum Rule: String, CaseIterable, Sendable {
     case electionTimers = "election-timers"
     case k3sSettingsDiffer = "k3s-settings-differ"
     case k3sSettingsChanged = "k3s-settings-changed"
+    case k3sVersionsDiffer = "k3s-versions-differ"
+    case k3sTokenStale = "k3s-token-stale"
     case serverRecordIncomplete = "server-record-incomplete"
     case metricsPort = "metrics-port"
 
@@ -99,7 +101,7 @@ package enum Rule: String, CaseIterable, Sendable {
             .recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .k3sSettingsChanged, .serverRecordIncomplete,
             .metricsPort:
             .host
-        case .electionsOff: .host
+        case .electionsOff, .k3sVersionsDiffer, .k3sTokenStale: .host
         default: .cluster
         }
     }
@@ -258,6 +260,10 @@ package enum Rule: String, CaseIterable, Sendable {
         case .k3sSettingsChanged:
             "[A setting of k3s that the data depends on](../operating/k3s-upgrade.md#if-a-setting-has-changed), such "
                 + "as encryption or a network, has disappeared or changed."
+        case .k3sVersionsDiffer:
+            "A note: the servers run different versions of k3s. It is a warning if they are more than one minor "
+                + "version apart."
+        case .k3sTokenStale: "This server's token no longer decrypts k3s' data, as after a rotation on another server."
         case .serverRecordIncomplete: "A note: a file of k3s is too large for the backups, or is a binary."
         case .metricsPort:
             "k3s has `etcd-expose-metrics`, but port 2381 could not be opened, or its address is outdated."

@@ -147,6 +147,9 @@ struct SetupPlanner {
         var steps: [Step] = stoppingK3s + goal.recoverySteps + connectingK3s
         steps += configuringMember + host.enabling(.martlet) + (restartsMember ? [startOfKeptMember] : [])
         steps += goal.takesEtcd ? Self.notingImportOfEtcd : []
+        if goal.situation == .restored, let inherited = host.recoveryFile(.inheritance) {
+            steps += inherited.droppedKeys.map { .delete(key: $0) }
+        }
         steps += startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
         return steps.isEmpty ? [] : [.mark(mark)] + steps
     }
