@@ -15,10 +15,10 @@ SHARED_FILES='CHANGELOG.md EXAMPLES.md conformance deploy docs samples settings'
 
 usage() {
     cat <<TEXT
-Usage: sh install.sh [OPTION...] [setup [FLAG...]]
+Usage: sh install.sh [OPTION...] [setup|join|restore [ARGUMENT...]]
 
-Installs Martlet $MARTLET_RELEASE, or upgrades this host to it. With setup, it then runs
-martletctl setup with those flags. Through a pipe, write: | sh -s -- setup
+Installs Martlet $MARTLET_RELEASE, or upgrades this host to it. It then runs the given
+command of martletctl. Through a pipe, write: | sh -s -- setup
 
   --from DIRECTORY|URL  where the release's files are; by default beside this script${DOWNLOAD_URL:+, or at
                         $DOWNLOAD_URL}
@@ -109,9 +109,7 @@ nearest_existing() {
 }
 
 # Not every shell's `test -w` knows about read-only mounts, so this creates a file.
-is_writable() {
-    probe=$(mktemp "$(nearest_existing "$1")/.martlet-XXXXXX" 2>/dev/null) && rm "$probe"
-}
+is_writable() { probe=$(mktemp "$(nearest_existing "$1")/.martlet-XXXXXX" 2>/dev/null) && rm "$probe"; }
 
 # Prints why Martlet cannot be installed in a directory, or nothing if it can.
 directory_problem() {
@@ -454,7 +452,7 @@ install_martlet() {
     echo "Martlet $MARTLET_RELEASE is installed in $bin_dir, and its manual in ${share_dir:-/usr/share/martlet}/docs."
     check_search_path
 
-    # Nothing runs the trap after an exec, and `setup` needs the lock.
+    # Nothing runs the trap after an exec, and martletctl needs the lock.
     clean_up
     trap - EXIT HUP INT PIPE TERM
     flock -u 9
@@ -478,8 +476,9 @@ set_option() {
 }
 
 source='' bin_dir='' share_dir='' staging='' method=package
-while [ $# -gt 0 ] && [ "$1" != setup ]; do
+while [ $# -gt 0 ]; do
     case $1 in
+    setup | join | restore) break ;;
     --from | --bin-dir) set_option "$1" "${2:-}" && shift ;;
     --from=* | --bin-dir=*) set_option "${1%%=*}" "${1#*=}" ;;
     --tarball) method=tarball ;;
