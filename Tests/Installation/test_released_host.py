@@ -2,8 +2,8 @@
 import json
 import unittest
 
-from k3s_hosts import REAL_K3S, K3sHost
-from support import ROOT, run
+from k3s_hosts import REAL_K3S, SECRETS, K3sHost
+from support import PACKAGES, ROOT, run
 from test_walk import BACKUPS, K3S_SETTINGS, HostCase
 from waiting import eventually
 
@@ -22,6 +22,12 @@ HAS_PATIENT_TIMERS = f"""
     grep -q ELECTION_TIMERS=patient /etc/martlet/host.conf
     test -e {K3S_SETTINGS}/martlet-volatile.yaml || grep -q renew-deadline=40s {K3S_SETTINGS}/martlet-elections.yaml
 """
+HAS_EARLIER_SETTINGS = f"grep -rq 'service-cidr.*10.96' /etc/rancher; {SECRETS}"
+# The archive of the tarball's host has no binaries, so this stands in for its server until the upgrade.
+OLD_SERVER = """#!/bin/sh
+[ "$1" = --version ] || exec sleep infinity
+echo Martlet Version: 0.8.0
+"""
 JOIN_BACKUP_GROUP = "groupadd --gid 52379 martlet-backups; usermod --append --groups martlet-backups martlet"
 TAKE_OVER_DATA = "find /var/lib -maxdepth 1 -name 'martlet*' ! -uid 0 -exec chown -R martlet: {} +"
 
@@ -31,7 +37,7 @@ class ReleasedHost(HostCase):
     def setUp(self) -> None:
         super().setUp()
         self.host = K3sHost(self, "store-2", self.nas)
-        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {DATA}/0.7.0 {self.host.home}")
+        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {DATA}/0.7.0 {DATA}/0.8.0 {self.host.home}")
         self.host.run(JOIN_BACKUP_GROUP)
 
     def wipe(self, backups: str) -> None:
@@ -103,6 +109,65 @@ class ReleasedHost(HostCase):
             ls {BACKUPS}/*.age
         """)
         self.expect({"from-sqlite"})
+
+    def test_upgrade_of_k3s_with_a_lost_network_and_key(self) -> None:
+        host, files = self.host, "0.8.0/host-upgraded"
+        upgraded = FROM_SQLITE | {"after-upgrade"}
+        self.boot(f"{files}/host")
+        host.install_k3s()
+        host.run("martletctl record-server")
+        self.assertIn("10.96.0.0/16", self.finding("k3s-settings-changed")["problem"])
+        self.expect(upgraded)
+
+        self.assertIn("v1.35.4", self.command(host, "martletctl restore --before-upgrade --yes"))
+        self.expect({"from-sqlite", "after-setup"})
+
+        # Without the recovery file's copy, only the saved server settings have the replaced key.
+        self.wipe(files)
+        host.run(f"grep -v '^# file:' {files}/martlet-recovery.key >key; martletctl restore {BACKUPS} --key key --yes")
+        host.install_k3s()
+        host.run(HAS_EARLIER_SETTINGS)
+        self.expect(upgraded)
+
+        self.boot(f"{files}/restore-unfinished")
+        host.run_installer()
+        self.finish_as_doctor_says()
+        host.run(HAS_EARLIER_SETTINGS)
+        self.expect(upgraded)
+
+        (host.root / "etc/martlet/unfinished").write_text("changing\nuntried\n")
+        self.assertEqual(self.finding("unfinished")["command"], "martletctl setup")
+
+    def test_tarball_beside_a_read_only_usr(self) -> None:
+        host = self.host
+        (host.home / "old-server").write_text(OLD_SERVER)
+        host.options += f" --bind-ro {host.root}/usr:/usr --bind-ro {PACKAGES}:/mnt/release"
+        host.run_installer()
+        host.run("cp /etc/systemd/system/k3s.service .")
+        self.wipe("0.8.0/host-tarball")
+        host.run(f"""
+            apt-get purge -y martlet; tar -C / -xpzf 0.8.0/host-tarball/host.tar.gz; {TAKE_OVER_DATA}
+            install old-server /opt/bin/martlet; cp k3s.service /etc/systemd/system
+        """)
+        host.reboot(self)
+        host.profile += "; . /etc/profile"
+        eventually(host.run, "systemctl show --property ActiveState martlet | grep =activ")
+
+        self.command(host, """
+            sh /mnt/release/install.sh restore --rehearse; test ! -e /usr/bin/martlet
+            cd /opt/share/martlet/deploy/systemd
+            for unit in *.service *.timer; do cmp $unit /etc/systemd/system/$unit; done
+            systemctl enable --now k3s
+        """)
+        self.expect(FROM_SQLITE)
+
+        self.command(host, f"{DOCTOR}; martletctl setup --yes")
+        self.assertEqual(host.run("systemctl cat k3s").count("ExecStartPost=-/opt/bin/martletctl"), 1)
+
+        self.command(host, "martletctl leave --yes; martlet-uninstall.sh")
+        self.assertEqual(host.run("find /opt/bin /etc/systemd/system -maxdepth 1 -type f -name 'martlet*'"), "")
+        self.assertNotIn("record-server", host.run("systemctl cat k3s"))
+        self.expect(FROM_SQLITE)
 
     def test_stored_blocks_stop_k3s_without_its_settings(self) -> None:
         for directory, names in [("host", FROM_SQLITE), ("host-from-etcd", FROM_ETCD)]:
