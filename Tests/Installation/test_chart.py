@@ -1,5 +1,6 @@
 """The Helm chart without a kubelet: what it renders, and what it does to a real API server."""
 import base64
+import gzip
 from typing import Any
 
 import yaml
@@ -9,6 +10,7 @@ from waiting import eventually
 
 DEPLOY = ROOT / "manifests/deploy"
 CHART = DEPLOY / "helm"
+RELEASED = ROOT / "Tests/ReleaseTests/Data/0.8.0/chart"
 RELEASE = f"martlet {CHART} --namespace martlet"
 RECIPIENT = "age1" + "q" * 58
 OWN_VALUES = f"""
@@ -44,6 +46,23 @@ def by_name(manifests: str) -> dict[str, Any]:
 
 def pod_of(objects: dict[str, Any], name: str = "StatefulSet/martlet") -> Any:
     return objects[name]["spec"]["template"]["spec"]
+
+
+def lasting_parts(item: dict[str, Any]) -> Any:
+    """The parts of an object that an upgrade of the chart must not change."""
+    spec = item.get("spec", {})
+    match item["kind"]:
+        case "StatefulSet":
+            pod = spec["template"]["spec"]
+            [container] = pod["containers"]
+            return [spec | {"template": None}, pod | {"containers": None}, container["command"],
+                    container["volumeMounts"]]
+        case "Job":
+            return [word for word in spec["template"]["spec"]["containers"][0]["command"] if "-token=" not in word]
+        case "Certificate":
+            return spec | {"dnsNames": None}
+        case _:
+            return item | {"data": None}
 
 
 class ChartCase(Case):
@@ -120,6 +139,49 @@ class RenderedChart(ChartCase):
         rules = yaml.safe_load((DEPLOY / "monitoring/rules.yaml").read_text())
         self.assertEqual(objects["PrometheusRule/martlet"]["spec"], rules)
 
+    def test_values_of_the_release_keep_their_objects(self) -> None:
+        for case in ["default", "full", "cert-manager", "restore"]:
+            release = case.replace("default", "martlet")
+            old = by_name(gzip.decompress((RELEASED / f"{case}.rendered.yaml.gz").read_bytes()).decode())
+            new = by_name(self.shell(f"helm template {release} {CHART} -n stores -f {RELEASED}/{case}.values.yaml"))
+
+            for name in old:
+                self.assertEqual(lasting_parts(new[name]), lasting_parts(old[name]), f"{case}: {name}")
+
+    def test_readiness_outlasts_the_dns_cache(self) -> None:
+        delays = {"members=3": 35, "readinessDelaySeconds=null": 35, "readinessDelaySeconds=0": 0, "members=1": None}
+        for values, delay in delays.items():
+            probe = pod_of(self.render(f"--set {values}"))["containers"][0]["readinessProbe"]
+            self.assertEqual(probe.get("initialDelaySeconds"), delay, values)
+
+    def test_each_step_of_a_restore_changes_the_statefulset(self) -> None:
+        steps = ["mode=stop", "mode=restore", "mode=restore", "mode=restore,restore.flags.to-revision=5"]
+        stopped, restored, repeated, earlier = [
+            self.render(f"--set backup.location=s3://a,{step}")["StatefulSet/martlet"] for step in steps]
+
+        self.assertNotEqual(restored, stopped)
+        self.assertEqual(repeated, restored)
+        self.assertNotEqual(earlier, restored)
+
+    def test_all_volumes_are_mounted_before_the_first_restore(self) -> None:
+        objects = self.render("--set mode=restore,restore.from=s3://a")
+
+        for number in range(3):
+            check, restore = f"Job/martlet-volume-{number}", f"Job/martlet-restore-{number}"
+            self.assertEqual(pod_of(objects, check)["volumes"], pod_of(objects, restore)["volumes"])
+            self.assertEqual(objects[check]["metadata"]["annotations"]["helm.sh/hook-weight"], "-1")
+            self.assertNotIn("helm.sh/hook-weight", objects[restore]["metadata"]["annotations"])
+
+    def test_aliases_in_a_parent_chart(self) -> None:
+        aliases = [{"name": "martlet", "version": "*", "alias": name, "condition": f"{name}.enabled"} for name in "ab"]
+        parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": aliases}
+        self.shell(f"mkdir -p parent/charts; cp -r {CHART} parent/charts/martlet")
+        (self.folder / "parent/Chart.yaml").write_text(yaml.safe_dump(parent))
+
+        self.assertIn("would become one store", self.refused("helm template martlet parent"))
+        alone = by_name(self.shell("helm template martlet parent --set b.enabled=false"))
+        self.assertEqual(set(alone), set(self.render()))
+
     def test_labels_may_be_null(self) -> None:
         options = "--set tls.source=existing,monitoring.podMonitor=true"
         self.assertEqual(self.render(f"{options},podLabels=null,monitoring.labels=null"), self.render(options))
@@ -131,6 +193,8 @@ class RenderedChart(ChartCase):
             "backup.location=/backups": "location",
             "flags.force-new-cluster=true": "Restore a backup",
             "flags.data-dir=/tmp": "values under storage",
+            "flags.quota-backend-bytes=2Gi": "a number of bytes",
+            "flags.max-request-bytes=1.5": "a number of bytes",
             "image.repository=martlet:next": "set image.tag",
             "image.tag=sha256:abc": "only a digest",
             "tls.extraNames={10.0.0.1}": "belong in tls.extraAddresses",
@@ -156,6 +220,7 @@ class InstalledChart(ChartCase):
         self.install()
         secrets = self.secrets()
 
+        self.check_upgrade_of_the_release()
         self.check_refused_upgrades()
         self.check_without_lookup()
         self.check_running_member()
@@ -203,7 +268,12 @@ class InstalledChart(ChartCase):
         restore = f"helm install {RELEASE} --set mode=restore,restore.from=s3://a"
         self.assertIn("needs the members' volumes", self.refused(restore))
 
-        notes = self.shell(f"helm install {RELEASE}")
+        self.shell(f"helm install martlet {RELEASED}/chart.tgz")
+
+    def check_upgrade_of_the_release(self) -> None:
+        notes = self.shell(f"helm upgrade {RELEASE} --reuse-values")
+
+        self.assertIn("initialDelaySeconds: 35", self.shell("kubectl get statefulset martlet --output=yaml"))
         for flag in ["--etcd-servers", "--datastore-endpoint"]:
             self.assertIn(f"{flag}=https://martlet-0.martlet.martlet.svc:2379,https://martlet-1.", notes)
         self.assertEqual(len(self.secrets()), 4)
@@ -241,6 +311,8 @@ class InstalledChart(ChartCase):
         self.shell("kubectl delete pod martlet-0")
 
     def check_unfinished_restore(self) -> None:
+        self.assertIn("data-martlet-0 is missing", self.refused_upgrade("mode=restore,restore.from=s3://a"))
+
         succeed = """kubectl patch --subresource=status --patch '{"status": {"succeeded": 1}}' job"""
         self.shell(f"""
             helm template {RELEASE} --set mode=restore,restore.from=s3://a --show-only templates/restore.yaml |
@@ -276,7 +348,11 @@ class InstalledChart(ChartCase):
 
         (self.folder / "old-ca.crt").write_bytes(base64.b64decode(old["martlet-client-tls"]["ca.crt"]))
         (self.folder / "renewed.crt").write_bytes(base64.b64decode(new["martlet-server-tls-2"]["tls.crt"]))
-        self.shell("openssl verify -CAfile old-ca.crt -verify_hostname store.example.com renewed.crt")
+        self.shell("""
+            for name in store.example.com martlet{,-client}{,.martlet,.martlet.svc,.martlet.svc.cluster.local}; do
+                openssl verify -CAfile old-ca.crt -verify_hostname $name renewed.crt
+            done
+        """)
 
         self.upgrade("tls.source=existing")
         self.upgrade("tls.source=chart")

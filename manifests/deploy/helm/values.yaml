@@ -39,9 +39,14 @@ placement:
   tolerations: []
   priorityClassName: ""
 
+# One of three pods becomes ready no earlier than this. An upgrade or a drain then stops the next pod, so by then DNS
+# must have dropped this pod's old address. CoreDNS usually caches it for 30 s.
+readinessDelaySeconds: 35
+
 # Flags of the server, without their dashes. The value null removes one of these defaults.
 flags:
   watch-progress-notify-interval: 5s
+  # A number of bytes, without a unit. This is 8Gi.
   quota-backend-bytes: 8589934592
   auto-compaction-mode: periodic
   auto-compaction-retention: 1h

@@ -59,6 +59,11 @@ spec:
   - martlet-client.martlet.svc
   - martlet-client.martlet.svc.cluster.local
   - localhost
+  - martlet
+  - martlet.martlet
+  - martlet-client
+  - martlet-client.martlet
+  - martlet.martlet.svc.cluster.local
   ipAddresses: [127.0.0.1]
   privateKey:
     algorithm: ECDSA

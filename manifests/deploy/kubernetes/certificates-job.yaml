@@ -53,6 +53,8 @@ data:
     mode=${1:-}
     hosts='DNS:*.martlet.martlet.svc,DNS:*.martlet.martlet.svc.cluster.local,DNS:martlet.martlet.svc'
     hosts="$hosts,DNS:martlet-client.martlet.svc,DNS:martlet-client.martlet.svc.cluster.local"
+    hosts="$hosts,DNS:martlet,DNS:martlet.martlet,DNS:martlet.martlet.svc.cluster.local"
+    hosts="$hosts,DNS:martlet-client,DNS:martlet-client.martlet"
     hosts="$hosts,DNS:localhost,IP:127.0.0.1"
     exists() { [ "$mode" != files-only ] && kubectl -n martlet get secret "$1" >/dev/null 2>&1; }
     store() { # SECRET NAME=FILE...

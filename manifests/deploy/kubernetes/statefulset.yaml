@@ -58,7 +58,7 @@ metadata:
 spec:
   serviceName: martlet
   replicas: 3
-  # The first member becomes ready only when a second one runs, so they must start together.
+  # No member becomes ready alone, so they must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -93,6 +93,17 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        # These two settings are variables, because an older image would refuse them as flags.
+        - name: ETCD_STATEFULSET_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        # Otherwise two pods on new volumes could create an empty cluster while the pod with the data is down.
+        - name: ETCD_BOOTSTRAP_NEEDS_ALL
+          value: "true"
+        # martletctl needs temporary files to check snapshots and backups.
+        - name: TMPDIR
+          value: /var/lib/martlet
         command:
         - martlet
         - --name=$(POD_NAME)
@@ -147,6 +158,8 @@ spec:
           httpGet:
             path: /readyz
             port: metrics
+          # The next pod may stop once this one is ready. By then, DNS must have dropped this pod's old address.
+          initialDelaySeconds: 35
           periodSeconds: 5
           timeoutSeconds: 5
         resources:

@@ -17,6 +17,7 @@ nothing under `helm template`. There, the API server protects the CA, the storag
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $facts := dict "root" . "name" $name "namespace" .Release.Namespace "values" .Values "installed" $installed }}
 
+{{- include "martlet.checkAliases" . }}
 {{- include "martlet.checkValues" $facts }}
 {{- include "martlet.checkFlags" $facts }}
 {{- include "martlet.checkMembers" $facts }}
@@ -25,6 +26,18 @@ nothing under `helm template`. There, the API server protects the CA, the storag
   {{- include "martlet.checkIssuer" $facts }}
   {{- include "martlet.checkVersion" $facts }}
   {{- include "martlet.checkRestore" $facts }}
+  {{- include "martlet.checkClaims" $facts }}
+{{- end }}
+{{- end }}
+
+{{/* A subchart cannot see its siblings, but all of them share the map .Release, in which the first leaves a note. */}}
+{{- define "martlet.checkAliases" }}
+{{- $first := get .Release "martletTemplates" | default .Template.BasePath }}
+{{- $_ := set .Release "martletTemplates" $first }}
+{{- if ne $first .Template.BasePath }}
+  {{- include "martlet.refuse" (list
+    (printf "%s and %s would become one store," (dir $first) (dir .Template.BasePath))
+    "because the objects are named after the release. Install each store as a release of its own.") }}
 {{- end }}
 {{- end }}
 
@@ -93,6 +106,12 @@ nothing under `helm template`. There, the API server protects the CA, the storag
     {{- if regexMatch (printf "^(%s)$" $pattern) $flag }}
       {{- fail (printf "flags.%s is refused. %s" $flag $remedy) }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- range $flag, $value := pick (.values.flags | default dict) "quota-backend-bytes" "max-request-bytes" }}
+  {{- if not (regexMatch `^(null|"?[+-]?[0-9]+"?)$` (toJson $value)) }}
+    {{- fail (printf "flags.%s takes a number of bytes, and not %v. For example, 2Gi is 2147483648." $flag $value) }}
   {{- end }}
 {{- end }}
 {{- end }}
@@ -214,5 +233,20 @@ nothing under `helm template`. There, the API server protects the CA, the storag
     "The last restore has not finished on all members, so they may have different data."
     (printf "Read `kubectl -n %s logs -l app=%s-restore`, and upgrade with mode=restore again." .namespace .name)
     "To start the members as they are, delete the Jobs with that label.") }}
+{{- end }}
+{{- end }}
+
+{{/* Only a member's pod may create its claim. A Job could bind it to the node of another member's volume. */}}
+{{- define "martlet.checkClaims" }}
+{{- range until (int .values.members) }}
+  {{- $name := printf "data-%s-%d" $.name . }}
+  {{- $claim := lookup "v1" "PersistentVolumeClaim" $.namespace $name }}
+  {{- $isGone := or (not $claim) (dig "metadata" "deletionTimestamp" "" $claim) }}
+  {{- if and (eq $.values.mode "restore") $isGone }}
+    {{- include "martlet.refuse" (list
+      (printf "The claim %s is missing or being deleted, and a restore needs every member's volume." $name)
+      (printf "Delete any Jobs with the label app=%s-restore, and upgrade with mode=run, without --wait." $.name)
+      "When all claims are bound, upgrade with mode=stop, and restore.") }}
+  {{- end }}
 {{- end }}
 {{- end }}

@@ -82,3 +82,13 @@ client:
   commonName: kube-apiserver
   usages: [client auth]
 {{- end }}
+
+{{/* The other names under which DNS resolves the two Services. The server's certificates of 0.8.0 lack them. */}}
+{{- define "martlet.serviceAliases" -}}
+{{- $name := include "martlet.name" . }}
+{{- range list $name (print $name "-client") }}
+- {{ . }}
+- {{ . }}.{{ $.Release.Namespace }}
+{{- end }}
+- {{ include "martlet.domain" . }}.{{ .Values.tls.clusterDomain }}
+{{- end }}

@@ -31,6 +31,14 @@
 {{- end }}
 {{- end }}
 
+{{/* The same settings as variables, which martletctl reads under `kubectl exec`. */}}
+{{- define "martlet.s3Variables" }}
+{{- range include "martlet.s3Flags" . | fromYamlArray }}
+{{- $flag := trimPrefix "--" . | splitn "=" 2 }}
+- {name: ETCD_{{ $flag._0 | upper | replace "-" "_" }}, value: {{ $flag._1 | default "true" | quote }}}
+{{- end }}
+{{- end }}
+
 {{- define "martlet.podSettings" -}}
 automountServiceAccountToken: false
 # A Service whose name begins with "etcd" would add variables that look like the server's settings.
@@ -52,12 +60,41 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* The template of a Job's pod, up to its containers. */}}
+{{- define "martlet.jobPod" -}}
+metadata:
+  {{- $app := print (include "martlet.name" .) "-restore" }}
+  labels: {{ merge (dict "app" $app) (.Values.podLabels | default dict) | toJson }}
+  {{- with .Values.podAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  {{- include "martlet.podSettings" . | nindent 2 }}
+  restartPolicy: Never
+  {{- with .Values.placement.nodeAffinity }}
+  affinity:
+    nodeAffinity: {{ toJson . }}
+  {{- end }}
+{{- end }}
+
 {{- define "martlet.containerSettings" -}}
 image: "{{ .Values.image.repository }}:{{ include "martlet.tag" . }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 resources: {{ toJson .Values.resources }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {{ toJson .Values.securityContext }}
+{{- end }}
+
+{{/*
+martletctl needs temporary files to check backups. They go to the data volume, unless the values mount one at /tmp. An
+emptyDir would make `kubectl drain` refuse the pod.
+*/}}
+{{- define "martlet.temporaryDirectory" }}
+{{- $directory := "/var/lib/martlet" }}
+{{- range .Values.extraVolumeMounts }}
+  {{- if eq (clean (toString .mountPath)) "/tmp" }}{{ $directory = "/tmp" }}{{ end }}
+{{- end }}
+{{- $directory }}
 {{- end }}
 
 {{- define "martlet.sharedMounts" }}

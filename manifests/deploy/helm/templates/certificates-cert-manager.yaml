@@ -41,6 +41,11 @@ spec:
 {{- end }}
 
 {{- range $role, $subject := include "martlet.subjects" . | fromYaml }}
+{{- /* The user's own issuer may refuse names outside its domains. */}}
+{{- if and (eq $role "server") (not $.Values.tls.certManager.issuerRef) }}
+  {{- $aliases := include "martlet.serviceAliases" $ | fromYamlArray }}
+  {{- $_ := set $subject "dnsNames" (concat $subject.dnsNames $aliases | uniq) }}
+{{- end }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

@@ -64,6 +64,10 @@ data:
       (printf "To issue new certificates, set tls.chart.generation=%d." (add1 $generation))) }}
   {{- end }}
 {{- else }}
+  {{- /* The aliases are not part of the request, so that a Secret without them stays in use. */}}
+  {{- if eq $role "server" }}
+    {{- $names = concat $names (include "martlet.serviceAliases" $ | fromYamlArray) | uniq }}
+  {{- end }}
   {{- $issued := genSignedCertWithKey $subject.commonName $addresses $names $days $authority (genPrivateKey "ecdsa") }}
   {{- $data = dict "tls.crt" (b64enc $issued.Cert) "tls.key" (b64enc $issued.Key) "ca.crt" (b64enc $authority.Cert) }}
 {{- end }}

@@ -31,21 +31,12 @@ metadata:
 spec:
   backoffLimit: 0
   template:
-    metadata:
-      labels: {{ merge (dict "app" (print $name "-restore")) ($.Values.podLabels | default dict) | toJson }}
-      {{- with $.Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
-    spec:
-      {{- include "martlet.podSettings" $ | nindent 6 }}
-      restartPolicy: Never
-      {{- with $.Values.placement.nodeAffinity }}
-      affinity:
-        nodeAffinity: {{ toJson . }}
-      {{- end }}
+    {{- include "martlet.jobPod" $ | nindent 4 }}
       containers:
       - name: restore
         {{- include "martlet.containerSettings" $ | nindent 8 }}
+        env:
+        - {name: TMPDIR, value: {{ include "martlet.temporaryDirectory" $ }}}
         command:
         - martletctl
         - snapshot
@@ -79,5 +70,37 @@ spec:
         secret: {secretName: {{ quote . }}, defaultMode: 0440}
       {{- end }}
       {{- include "martlet.sharedVolumes" $ | indent 6 }}
+{{- end }}
+
+{{- /* These Jobs run first, and only mount the volumes. If one is missing or dead, no member is changed. */}}
+{{- range $number := until (int .Values.members) }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-volume-{{ $number }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels:
+    app: {{ $name }}-restore
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  # Argo CD has no time limit of its own. Kubernetes may need six minutes to take a volume from a lost node.
+  activeDeadlineSeconds: 600
+  template:
+    {{- include "martlet.jobPod" $ | nindent 4 }}
+      containers:
+      - name: volume
+        {{- include "martlet.containerSettings" $ | nindent 8 }}
+        command: [martletctl, version]
+        volumeMounts:
+        - {name: data, mountPath: /var/lib/martlet}
+      volumes:
+      - name: data
+        persistentVolumeClaim:
+          claimName: data-{{ $name }}-{{ $number }}
 {{- end }}
 {{- end }}

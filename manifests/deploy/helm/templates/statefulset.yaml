@@ -14,10 +14,14 @@ metadata:
     martlet/server-secret: {{ include "martlet.secret" (list . "server") | quote }}
     martlet/peer-secret: {{ include "martlet.secret" (list . "peer") | quote }}
     martlet/storage: {{ include "martlet.storage" . | quote }}
+    {{- if eq .Values.mode "restore" }}
+    # Argo CD does not compare hooks, and runs them only if another object has changed.
+    martlet/restore-request: {{ pick .Values "restore" "backup" | toJson | sha256sum | quote }}
+    {{- end }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ if eq .Values.mode "run" }}{{ .Values.members }}{{ else }}0{{ end }}
-  # The first member becomes ready only when a second one runs, so they must start together.
+  # No member becomes ready alone, so they must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -54,11 +58,23 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        # These two settings are variables, because an older image would refuse them as flags.
+        - name: ETCD_STATEFULSET_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        # Otherwise two pods on new volumes could create an empty cluster while the pod with the data is down.
+        - name: ETCD_BOOTSTRAP_NEEDS_ALL
+          value: "true"
+        - {name: TMPDIR, value: {{ include "martlet.temporaryDirectory" . }}}
         # These let `kubectl exec` run martletctl without flags.
         - {name: ETCDCTL_ENDPOINTS, value: "https://localhost:2379"}
         - {name: ETCDCTL_CACERT, value: /etc/martlet/server/ca.crt}
         - {name: ETCDCTL_CERT, value: /etc/martlet/server/tls.crt}
         - {name: ETCDCTL_KEY, value: /etc/martlet/server/tls.key}
+        {{- if .Values.backup.location }}
+        {{- include "martlet.s3Variables" . | indent 8 }}
+        {{- end }}
         command:
         - martlet
         - --name=$(POD_NAME)
@@ -113,6 +129,10 @@ spec:
           failureThreshold: 8
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
+          {{- if gt (int .Values.members) 1 }}
+          {{- /* With --reuse-values, a release of 0.8.0 lacks this value. */}}
+          initialDelaySeconds: {{ pluck "readinessDelaySeconds" .Values (dict "readinessDelaySeconds" 35) | first }}
+          {{- end }}
           periodSeconds: 5
           timeoutSeconds: 5
         volumeMounts:
