@@ -263,15 +263,14 @@ test-operation:
 test-k3s: package image
 	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
 	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
-	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_beliefs
-	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk -k test_whole_server
-	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_upgrade
-	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_one_server_in_and_out -k test_three_servers_in_and_out
-	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_copy_dead_server
 	@./scripts/dependencies containerd
-	K3S=$(abspath $(K3S)) CONTAINERD=1 ./scripts/test-installation -k test_two_servers
-	@./scripts/conda-install .build/minio minio-server
-	K3S=$(abspath $(K3S)) ./scripts/test-installation --pattern pods_chart.py
+	K3S=$(abspath $(K3S)) ./scripts/test-k3s
+
+# The Helm chart under a real kubelet and CoreDNS, beginning with the released chart.
+.PHONY: test-chart
+test-chart: image package server-downloads
+	@./scripts/dependencies $(SYSTEM_PACKAGES)
+	MARTLET_PODS=1 ./scripts/test-installation --pattern pods_chart.py
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
 .PHONY: test-link
@@ -403,6 +402,7 @@ soak: server-downloads downloads shipped sanitize
 	@$(MAKE) --no-print-directory package
 	./scripts/test-installation -k test_embedded_etcd -k test_k3s_upgrade
 	./scripts/test-installation --pattern test_installer.py
+	@$(MAKE) --no-print-directory test-chart
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete

@@ -73,11 +73,11 @@ class Host:
             os.kill(self.init, signal.SIGKILL)
         self.container.wait()
 
-    def run(self, script):
+    def run(self, script, seconds=None):
         """Runs a script as root, in /root. A failure shows the end of the services' log."""
         enter = ["nsenter", "--all", "--target", str(self.init), "env", "-i", "PATH=/usr/sbin:/usr/bin"]
         try:
-            return run(f"cd /root\n{self.profile}\n{script}", prefix=enter)
+            return run(f"cd /root\n{self.profile}\n{script}", prefix=enter, seconds=seconds)
         except AssertionError as error:
             log = run("journalctl --unit 'martlet*' --lines 10 || true", prefix=enter)
             raise AssertionError(f"{self.name}: {error}\n{log}") from None

@@ -1,7 +1,7 @@
-"""Booted machines on which a real k3s runs pods, with Debian's containerd. The variable K3S names the k3s binary.
+"""Booted machines that run pods with Debian's containerd.
 
-The machines reach no registry. So a bridge with static routes replaces flannel, dnsmasq replaces CoreDNS, and the only
-images are those that a test imports.
+The machines reach no registry. So a bridge with static routes replaces flannel, and the only images are those that a
+test imports.
 """
 import json
 import uuid
@@ -68,29 +68,6 @@ mount --make-rshared /
 ln -sf /dev/null /dev/kmsg
 """
 
-# Like CoreDNS, it has a name for each Service, and for each published pod of a headless Service.
-NAME_RECORDS = """
-{{- range .items}}
-  {{- $service := printf "%s.%s.svc.cluster.local" .metadata.name .metadata.namespace}}
-  {{- if eq .kind "Service"}}
-    {{- if ne .spec.clusterIP "None"}}{{println .spec.clusterIP $service}}{{end}}
-  {{- else}}
-    {{- range .subsets}}{{range .addresses}}
-      {{- if .hostname}}{{printf "%s %s.%s\\n" .ip .hostname $service}}{{end}}
-    {{- end}}{{end}}
-  {{- end}}
-{{- end}}
-"""
-NAME_SERVER = """
-dnsmasq --keep-in-foreground --no-resolv --no-hosts --local=/#/ --addn-hosts=/run/names &
-server=$!
-kubectl get endpoints --all-namespaces --watch --output=name | while read -r _; do
-    kubectl get services,endpoints --all-namespaces --output=go-template-file=/etc/name-records >/run/names.new
-    mv /run/names.new /run/names
-    kill -HUP $server
-done
-"""
-
 
 def pod_network(name: str) -> str:
     return f"10.42.{NAMES.index(name)}.0/24"
@@ -107,13 +84,10 @@ def controller_cgroups() -> list[Path]:
 
 
 class PodHost(K3sHost):
-    """A machine with the package and containerd. `start_node` adds k3s with its kubelet."""
+    """A machine with the package and containerd. `start_node` adds the k3s that the variable K3S names."""
 
     def __init__(self, case: Case, name: str, nas: Path) -> None:
         super().__init__(case, name, nas, options=NSPAWN_OPTIONS)
-        self.profile += " KUBECONFIG=/etc/rancher/k3s/k3s.yaml"
-        (self.root / "usr/bin/kubectl").symlink_to("k3s")
-
         for other in set(NAMES) - {name}:
             run(f"ip -n {name} route add {pod_network(other)} via {address(other)}")
         self.import_busybox()
@@ -147,10 +121,8 @@ class PodHost(K3sHost):
         files = {
             "etc/cni/net.d/pods.conflist": json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]}),
             "etc/containerd/config.toml": CONTAINERD_SETTINGS,
-            "etc/name-records": NAME_RECORDS,
             "etc/resolv.conf": f"nameserver {address(self.name)}\n",
             "etc/systemd/system/pod-host.service": PREPARATION_UNIT,
-            "usr/local/bin/name-server": NAME_SERVER,
             "usr/local/bin/pod-host": PREPARATION,
         }
         for path, text in files.items():
@@ -176,6 +148,9 @@ class PodHost(K3sHost):
 
     def start_node(self) -> None:
         """Installs and starts k3s, and waits until it can run pods."""
+        self.profile += " KUBECONFIG=/etc/rancher/k3s/k3s.yaml"
+        (self.root / "usr/bin/kubectl").symlink_to("k3s")
+
         (self.root / "etc/systemd/system/k3s.service").write_text(K3S_UNIT.format(address=address(self.name)))
         self.run("systemctl daemon-reload; systemctl enable --now k3s")
         self.await_node()
@@ -183,9 +158,6 @@ class PodHost(K3sHost):
     def await_node(self) -> None:
         eventually(self.run, f"kubectl wait --for=condition=Ready node/{self.name}")
         eventually(self.run, "kubectl get serviceaccount default")
-
-    def start_name_server(self) -> None:
-        self.run("systemd-run --unit name-server --property Restart=always bash -e /usr/local/bin/name-server")
 
     def apply(self, *objects: dict[str, Any]) -> None:
         (self.home / "objects.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))

@@ -1,8 +1,13 @@
-"""The page on Helm under a real kubelet, with an API server and a writer on the members. `make test-k3s` runs it."""
+"""The page on Helm under a real kubelet, with an API server and a writer on the members. `make test-chart` runs it.
+
+PREVIOUS_IMAGE may name the archive of 0.8.0's image, for the released chart. K3S may name a k3s to run on the chart.
+"""
 import base64
 import contextlib
 import http.client
+import itertools
 import json
+import os
 import re
 import shutil
 import ssl
@@ -10,13 +15,16 @@ import threading
 import time
 import urllib.request
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import yaml
 
 from containers import ARCHIVE
 from hosts import NAMES, address
-from pod_hosts import BUSYBOX, PodHost, pod_network
+from k3s_hosts import REAL_K3S
+from kubelet_hosts import API_SERVER, DIRECTORY, KubeletHost
+from pod_hosts import BUSYBOX, pod_network
 from support import CACHE, ROOT, blocks, run
 from test_walk import HostCase
 from waiting import eventually
@@ -27,11 +35,12 @@ S3_ADDRESS = "10.0.0.5:9000"
 CONFIG_MAPS = f"https://{address(NODE)}:7443/api/v1/namespaces/default/configmaps"
 CODE_KILOBYTES_MIN = 12_000
 LIST_KEYS = "martletctl get --keys-only --prefix /registry/configmaps/"
-VALUES = "placement: {antiAffinity: preferred}\nresources: {requests: {cpu: 250m, memory: 64Mi}}\n"
-API_SERVER = ("/usr/bin/kube-apiserver --secure-port=7443 --service-cluster-ip-range=10.96.0.0/16 "
-              "--tls-cert-file=server.crt --tls-private-key-file=server.key --client-ca-file=ca.crt "
-              "--service-account-issuer=test --service-account-key-file=peer.crt "
-              "--service-account-signing-key-file=peer.key")
+VALUES = "placement: {antiAffinity: preferred}\nresources: {requests: {cpu: 100m, memory: 64Mi}}\n"
+UPGRADE = "helm upgrade martlet deploy/helm -f martlet.yaml"
+UPGRADE_ONE = "helm upgrade one deploy/helm -f martlet.yaml -f one.yaml --wait"
+VOLUME_COUNT = 12
+# Helm itself waits for five minutes.
+SECONDS_MAX = 400
 
 VOLUME = """
 apiVersion: v1
@@ -74,16 +83,16 @@ class ChartWithPods(HostCase):
         self.acknowledged: list[str] = []
         self.start_node()
 
-        [install] = blocks("docs/getting-started/helm.md", "Install")
-        self.start_api_server(notes=self.as_user(install))
+        self.start_api_server(notes=self.install_released_chart())
         # What an unprivileged member can lock depends on the limits of the machine, so the test only prints it.
         self.locked_kilobytes("martlet-0")
 
         with self.writing():
+            self.upgrade_from_released_chart()
             self.turn_on_backups()
             self.upgrade()
-            self.delete_each_pod()
-            self.replace_volume()
+            self.evict_each_pod()
+        self.lose_majority()
         self.restore()
 
         # The restored cluster has another ID than the one that an empty member derives from its flags.
@@ -91,33 +100,46 @@ class ChartWithPods(HostCase):
             self.replace_volume()
         self.host.run("systemctl stop api-server")
 
-        self.host_k3s_on_one_member()
+        self.install_one_member()
         self.move_to_one_member()
+        self.lose_only_volume()
         self.run_plain_manifests()
 
     def as_user(self, commands: str) -> str:
         """Runs commands of the manual. A failure shows the state of the pods."""
         try:
-            return self.command(self.host, commands)
+            return str(self.host.run("exec 2>&1\n" + commands, seconds=SECONDS_MAX))
         except AssertionError:
             print(self.host.run("kubectl get pods,pvc,events; kubectl logs --prefix --selector app || true"))
             raise
 
     def start_node(self) -> None:
-        self.host = PodHost(self, NODE, self.nas)
+        self.host = KubeletHost(self, NODE, self.nas)
         self.host.import_image(ARCHIVE)
         self.host.start_node()
-        self.host.start_name_server()
         run(f"ip route replace {pod_network(NODE)} via {address(NODE)}")
 
-        for program in ["helm/bin/helm", "kubernetes/bin/kube-apiserver"]:
-            shutil.copy(CACHE / program, self.host.root / "usr/bin")
+        shutil.copy(CACHE / "helm/bin/helm", self.host.root / "usr/bin")
         shutil.copy("/usr/bin/age-keygen", self.host.root / "usr/bin")
         shutil.copytree(ROOT / "manifests/deploy", self.host.home / "deploy")
         (self.host.home / "martlet.yaml").write_text(VALUES)
 
-        self.host.run("mkdir -p /volumes/{0..5}; kubectl config set-context --current --namespace martlet")
-        self.host.apply(*[yaml.safe_load(VOLUME.format(number=number)) for number in range(6)])
+        self.host.run(f"mkdir -p /volumes/{{0..{VOLUME_COUNT}}}")
+        self.host.run("kubectl config set-context --current --namespace martlet")
+        self.host.apply(*[yaml.safe_load(VOLUME.format(number=number)) for number in range(VOLUME_COUNT)])
+
+    def install_released_chart(self) -> str:
+        [install] = blocks("docs/getting-started/helm.md", "Install")
+        shutil.copy(ROOT / "Tests/ReleaseTests/Data/0.8.0/chart/chart.tgz", self.host.home)
+        if archive := os.environ.get("PREVIOUS_IMAGE"):
+            self.host.import_image(Path(archive))
+        else:
+            self.tag_image("0.8.0")
+        return self.as_user(install.replace("deploy/helm", "chart.tgz"))
+
+    def tag_image(self, tag: str) -> None:
+        version = yaml.safe_load((ROOT / "manifests/deploy/helm/Chart.yaml").read_text())["appVersion"]
+        self.host.run(f"ctr --namespace k8s.io images tag docker.io/library/martlet:{{{version},{tag}}}")
 
     def start_bucket(self) -> None:
         self.start(f"""
@@ -132,14 +154,12 @@ class ChartWithPods(HostCase):
         for name, content in self.host.get(f"secret {client_secret(notes)}")["data"].items():
             (self.host.root / "etc/datastore" / name).write_bytes(base64.b64decode(content))
 
-        keys = self.host.home / "api"
-        run(f"{ROOT}/scripts/certificates {keys} {address(NODE)}")
+        keys = self.host.root / DIRECTORY[1:]
         self.context = ssl.create_default_context(cafile=keys / "ca.crt")
         self.context.load_cert_chain(keys / "client.crt", keys / "client.key")
 
         flags = " ".join(re.findall(r"--etcd-\S+", notes))
-        unit = f"[Service]\nWorkingDirectory=/root/api\nKillSignal=KILL\nExecStart={API_SERVER} {flags}\n"
-        (self.host.root / "etc/systemd/system/api-server.service").write_text(unit)
+        self.host.add_service("api-server", f"{API_SERVER} --secure-port=7443 {flags}")
         self.host.run("echo search cluster.local >>/etc/resolv.conf; systemctl start api-server")
         eventually(self.write)
 
@@ -157,11 +177,13 @@ class ChartWithPods(HostCase):
     @contextlib.contextmanager
     def writing(self) -> Iterator[None]:
         has_ended = threading.Event()
+        times = [time.monotonic()]
 
         def write_until_end() -> None:
             while not has_ended.wait(0.2):
                 with contextlib.suppress(OSError, http.client.HTTPException):
                     self.write()
+                    times.append(time.monotonic())
 
         thread = threading.Thread(target=write_until_end)
         thread.start()
@@ -170,6 +192,9 @@ class ChartWithPods(HostCase):
         finally:
             has_ended.set()
             thread.join()
+
+        pause = max(later - earlier for earlier, later in itertools.pairwise(times))
+        print(f"\nMEASURED the longest pause between {len(times) - 1} writes: {pause:.1f} s", flush=True)
 
     def check_members(self, pods: list[str]) -> None:
         """Each member becomes ready, and has every acknowledged write."""
@@ -190,9 +215,17 @@ class ChartWithPods(HostCase):
         print(f"\nMEASURED {pod}: VmLck is {locked} kB", flush=True)
         return int(locked)
 
+    def upgrade_from_released_chart(self) -> None:
+        identities = "kubectl get pvc,secrets,services --selector app --output=jsonpath={..metadata.uid}"
+        before = self.host.run(identities)
+
+        self.as_user("helm upgrade martlet deploy/helm --reuse-values --wait")
+        self.assertEqual(self.host.run(identities), before)
+        self.check_cluster()
+
     def turn_on_backups(self) -> None:
         """The bucket is down at first, which the doctor must report."""
-        [backups] = blocks("docs/getting-started/helm.md", "Backups")
+        backups, check = blocks("docs/getting-started/helm.md", "Backups")
         credentials = "[default]\naws_access_key_id = tester\naws_secret_access_key = password\n"
         (self.host.home / "credentials").write_text(credentials)
         self.as_user(backups.replace("https://s3.example.com", f"http://{S3_ADDRESS}"))
@@ -202,15 +235,15 @@ class ChartWithPods(HostCase):
         eventually(lambda: self.assertIn("backup-lags", self.host.run(f"{doctor} || true")))
         self.start_bucket()
         self.assertIn("3 of 3 members", eventually(self.host.run, doctor))
+        self.as_user(check)
 
     def upgrade(self) -> None:
         """Changes the image, and renews the certificates. The API server keeps its old certificate."""
         [upgrade] = blocks("docs/getting-started/helm.md", "Upgrade")
-        image = self.host.get("pod martlet-0")["spec"]["containers"][0]["image"]
-        self.host.run(f"""
-            ctr --namespace k8s.io images tag docker.io/library/{image} docker.io/library/martlet:next
-            echo 'image: {{tag: next}}' >>martlet.yaml
-            echo 'tls: {{chart: {{generation: 2}}}}' >>martlet.yaml
+        self.tag_image("next")
+        self.host.run("""
+            echo 'image: {tag: next}' >>martlet.yaml
+            echo 'tls: {chart: {generation: 2}}' >>martlet.yaml
         """)
 
         self.as_user(upgrade)
@@ -218,29 +251,51 @@ class ChartWithPods(HostCase):
         self.assertEqual(images, ["martlet:next"] * 3)
         self.check_cluster()
 
-    def delete_each_pod(self) -> None:
+    def evict_each_pod(self) -> None:
+        """Only the disruption budget holds each eviction back. The node must stay open for the new pods."""
+        self.as_user(f"kubectl drain {NODE} --dry-run=client")
         for pod in PODS:
-            self.as_user(f"kubectl delete pod {pod}")
-            self.check_cluster()
+            eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
+            path = f"/api/v1/namespaces/martlet/pods/{pod}/eviction"
+            self.as_user(f"until echo '{eviction}' | kubectl create --raw {path} -f -; do sleep 2; done")
+        self.check_cluster()
+
+    def lose_majority(self) -> None:
+        """The pod with the data comes late, because its volume cannot be mounted at first."""
+        replace, accept = blocks("docs/getting-started/helm.md", "A majority is lost")
+        stop, delete_claims, start = replace.splitlines()
+        path = self.host.get("pvc data-martlet-2")["spec"]["volumeName"].replace("volume-", "/volumes/")
+        self.as_user(f"systemctl stop api-server\n{stop}\n{delete_claims}\nmv {path} /volumes/away")
+        self.assertIn("data-martlet-0 is missing", self.refused(self.host, f"{UPGRADE} --set mode=restore"))
+
+        self.as_user(start)
+        for pod in PODS[:2]:
+            self.await_finding(pod, "waits for martlet-2,")
+
+        self.host.run(f"mv /volumes/away {path}")
+        for pod in PODS[:2]:
+            self.await_finding(pod, f"exec {pod} -- martletctl member accept-data-loss")
+        self.as_user(accept)
+        self.check_members(PODS)
+
+    def await_finding(self, pod: str, text: str) -> None:
+        doctor = f"sleep 3; kubectl exec {pod} -- martletctl doctor || true"
+        eventually(lambda: self.assertIn(text, self.host.run(doctor)))
 
     def replace_volume(self) -> None:
         [replace] = blocks("docs/getting-started/helm.md", "Replace a volume")
         old_volume = self.host.get("pvc data-martlet-1")["spec"]["volumeName"]
         self.as_user(replace)
 
-        # Older versions of Kubernetes create a claim only together with its pod, which may be too early.
-        eventually(lambda: self.assertNotIn(old_volume, self.host.run("kubectl get pvc")))
-        eventually(self.host.get, "pod martlet-1")
-        if "data-martlet-1" not in self.host.run("kubectl get pvc"):
-            self.as_user("kubectl delete pod martlet-1")
+        self.assertNotIn(old_volume, self.host.run("kubectl get pvc"))
         self.check_cluster()
 
-    def await_backup(self) -> int:
+    def await_backup(self, pod: str = "martlet-0", prefix: str = "martlet") -> int:
         """Waits until the bucket has the store's current revision, and returns it."""
-        revision = self.revision(self.host, "kubectl exec martlet-0 -- martletctl")
+        revision = self.revision(self.host, f"kubectl exec {pod} -- martletctl")
         eventually(run, f"""
             cd {self.host.home}
-            martletctl snapshot restore s3://backups/martlet --to-revision {revision} --data-dir trial-{revision} \
+            martletctl snapshot restore s3://backups/{prefix} --to-revision {revision} --data-dir trial-$RANDOM \
                 --identity identity.txt --backup-s3-endpoint http://{S3_ADDRESS} \
                 --backup-s3-credentials-file credentials
         """)
@@ -269,13 +324,16 @@ class ChartWithPods(HostCase):
         served = {item["metadata"]["name"] for item in eventually(self.call, "GET")["items"]}
         self.assertEqual(set(self.acknowledged) - served, set())
 
-    def host_k3s_on_one_member(self) -> None:
+    def install_one_member(self) -> None:
         [as_root] = blocks("docs/getting-started/helm.md", "Lock the code in memory")
         (self.host.home / "one.yaml").write_text(
             as_root + "members: 1\nbackup: {location: 's3://backups/one'}\ntls: {chart: {generation: 1}}\n")
         notes = self.as_user("helm install one deploy/helm -f martlet.yaml -f one.yaml --wait")
         self.assertGreater(self.locked_kilobytes("one-martlet-0"), CODE_KILOBYTES_MIN)
+        if REAL_K3S:
+            self.host_k3s(notes)
 
+    def host_k3s(self, notes: str) -> None:
         flags = json.dumps(re.findall(r"--(?:datastore|disable)-\S+", notes))
         self.host.apply(yaml.safe_load(HOSTED_K3S.format(image=BUSYBOX, flags=flags, secret=client_secret(notes))))
 
@@ -285,15 +343,46 @@ class ChartWithPods(HostCase):
         self.as_user("kubectl delete pod k3s")
 
     def move_to_one_member(self) -> None:
-        upgrade = "helm upgrade one deploy/helm -f martlet.yaml -f one.yaml --wait"
-        self.await_backup()
-        self.as_user("helm upgrade martlet deploy/helm -f martlet.yaml --set mode=stop --wait")
-        self.as_user(f"""
-            kubectl create secret generic identity --from-file identity.txt
-            {upgrade} --set mode=stop
-            {upgrade} --set mode=restore,restore.identitySecret=identity,restore.from=s3://backups/martlet
-            {upgrade}
+        """The backups have authentication on, and no user for the API server."""
+        [disable] = blocks("docs/getting-started/helm.md", "A snapshot with authentication")
+        self.as_user("""
+            ctl='kubectl exec martlet-0 -- martletctl'
+            for user in root martlet-server; do $ctl user add $user:PASSWORD; $ctl user grant-role $user root; done
+            $ctl auth enable; $ctl put /last write
         """)
+        self.await_backup()
+
+        self.as_user(f"""
+            {UPGRADE} --set mode=stop --wait
+            kubectl create secret generic identity --from-file identity.txt
+        """)
+        self.restore_one_member("restore.from=s3://backups/martlet")
+        self.as_user("kubectl exec one-martlet-0 -- martletctl user delete martlet-server")
+        self.assertIn("permission denied", self.refused(self.host, f"kubectl exec one-martlet-0 -- {LIST_KEYS}"))
+
+        self.as_user(disable.replace("martlet-0", "one-martlet-0"))
+        self.check_members(["one-martlet-0"])
+
+    def restore_one_member(self, values: str) -> None:
+        self.as_user(f"""
+            {UPGRADE_ONE} --set mode=stop
+            {UPGRADE_ONE} --set mode=restore,restore.identitySecret=identity --set-string {values}
+            {UPGRADE_ONE}
+            kubectl delete jobs -l app=one-martlet-restore
+        """)
+
+    def lose_only_volume(self) -> None:
+        [commands] = blocks("docs/getting-started/helm.md", "All volumes are lost")
+        replace, wait, show = commands.replace("martlet-0", "one-martlet-0").splitlines()
+        self.as_user("kubectl exec one-martlet-0 -- martletctl put /last write")
+        revision = self.await_backup("one-martlet-0", "one")
+
+        self.as_user(replace + "\n" + wait.replace("statefulset martlet", "statefulset one-martlet"))
+        self.await_finding("one-martlet-0", "All volumes are lost")
+        listing = self.as_user(show.replace("backups/martlet", "backups/one"))
+        history = re.findall(r"\b[0-9a-f]{16}\b", listing[:listing.rindex(str(revision))])[-1]
+
+        self.restore_one_member(f"restore.flags.history={history}")
         self.check_members(["one-martlet-0"])
 
     def run_plain_manifests(self) -> None:
@@ -306,4 +395,10 @@ class ChartWithPods(HostCase):
         del pod["affinity"]
         pod["containers"][0]["env"] = variables
         self.host.apply(*others, members)
+        self.check_members(PODS)
+
+        # The released chart has created the first cluster, so this is the first start with the wait for all members.
+        self.as_user("kubectl delete statefulset/martlet pvc/data-martlet-{0,1,2}")
+        self.acknowledged.clear()
+        self.host.apply(members)
         self.check_members(PODS)

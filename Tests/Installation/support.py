@@ -17,10 +17,10 @@ CACHE = ROOT / ".build/installation"
 needs_kubernetes = unittest.skipUnless((CACHE / "kubernetes/bin/kubeadm").exists(), "Kubernetes was not downloaded")
 
 
-def run(script, prefix=(), cwd=None):
+def run(script, prefix=(), cwd=None, seconds=None):
     """Runs a bash script and returns its output. Every command must succeed."""
     done = subprocess.run([*prefix, "bash", "-eo", "pipefail", "-c", script], cwd=cwd, text=True,
-                          timeout=PATIENCE_SECONDS, stdin=subprocess.DEVNULL, capture_output=True)
+                          timeout=seconds or PATIENCE_SECONDS, stdin=subprocess.DEVNULL, capture_output=True)
     assert done.returncode == 0, f"exit status {done.returncode}:\n{script}\n{done.stdout}{done.stderr}"
     return done.stdout.strip()
 
