@@ -6,6 +6,20 @@ kine:
   - case: kubernetes/progress-every-100-ms
     reason: Under load, kine 0.16.4 can respond to a progress request while older events are still on their way to the watch. An API server can then serve a consistent list that lacks them.
     failure: progress was told up to
+  - case: kubernetes/model-conflicts-are-real
+    reason: Of two deletions at once, kine 0.16.4 can give the loser the winner's tombstone, as a row with an empty value.
+    failure: did not return the current row
+  - case: kubernetes/model-reads-are-current
+    reason: A read without rows gets its revision from a cache in kine 0.16.4, which can lag behind acknowledged writes.
+    failure: a read has revision
+  - case: kubernetes/model-requests-succeed
+    reason: By that cached revision, kine 0.16.4 can refuse a read without rows at an acknowledged revision.
+    failure: is a future revision
+  - case: kubernetes/list-is-what-the-watch-says
+    reason: kine 0.16.4 takes the revision of an empty result, and of a page that has more rows, at another moment than the rows. A watch from that revision can miss a change.
+  - case: kubernetes/model-counts-and-pages
+    reason: For the same reason, the count of a first page can be that of an older revision than its header's.
+    failure: a page at revision
 etcd-3.5.1:
   - case: auth/denials[nested]
     reason: This version does not check the operations of a nested transaction; 3.7.1 does.
@@ -23,8 +37,6 @@ etcd-3.5.1:
   - case: guarantees/etcd-17780-killed-while-compacting
     reason: A bug of this version, etcd#14370, fixed in 3.5.5; the only member responds before its log is synced, and a kill between the two loses what it acknowledged.
     failure: "was acknowledged"
-  - case: guarantees/prev-kv-under-compaction
-    reason: etcd reads the old pair when it sends the event and leaves it out if it is compacted by then (rpc.proto, prev_kv); Kubernetes ends such a watch (k8s#76675).
   - case: kubernetes/progress-every-100-ms
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
   - case: kubernetes/list-is-what-the-watch-says
@@ -67,8 +79,6 @@ martlet-in-etcd-tests:
 etcd-3.4.23:
   - case: kubernetes/etcd-17529-no-starvation
     reason: etcd of this version now and then leaves the old pair out of an event of a watch that catches up (etcd#10681, k8s#76675).
-  - case: guarantees/prev-kv-under-compaction
-    reason: etcd reads the old pair when it sends the event and leaves it out if it is compacted by then (rpc.proto, prev_kv); Kubernetes ends such a watch (k8s#76675).
   - case: kubernetes/progress-every-100-ms
     reason: A bug of this version, etcd#15220, fixed in 3.4.25; Kubernetes trusts progress only since 3.4.31.
   - case: kubernetes/list-is-what-the-watch-says

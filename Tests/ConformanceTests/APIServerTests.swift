@@ -12,7 +12,8 @@ extension ConformanceTests {
     /// The area `kubernetes` must pass on every store under which an API server works.
     @Suite("the area kubernetes") struct APIServerTests {
         /// The methods and fields of the requests that kube-apiserver 1.34.3 sent through a recording proxy. The
-        /// list without a limit and the one with `keys_only` did not occur there, and are from its source.
+        /// list without a limit and the one with `keys_only` did not occur there, and are from its source. So are
+        /// the get at a revision, and the streamed lists of 1.37.
         private static let recorded: Set = [
             "Compact(revision)", "LeaseGrant(TTL)", "Status()", "Range(key)", "Range(key limit)",
             "Range(key range_end)", "Range(key range_end revision)", "Range(key limit range_end)",
@@ -27,6 +28,10 @@ extension ConformanceTests {
             "Watch(create_request(key prev_kv range_end start_revision))",
             "Watch(create_request(key prev_kv progress_notify range_end start_revision))",
             "Watch(cancel_request(watch_id))", "Watch(progress_request())",
+            // The watch ID 0 is not encoded.
+            "Watch(cancel_request())", "Range(key limit revision)", "RangeStream(key range_end)",
+            "RangeStream(key range_end revision)", "RangeStream(key limit range_end)",
+            "RangeStream(key limit range_end revision)",
         ]
 
         private final class Shapes: Sendable { let all = Mutex<Set<String>>([]) }
@@ -36,7 +41,7 @@ extension ConformanceTests {
             let types: [String: any Message.Type] = [
                 "Range": Etcdserverpb_RangeRequest.self, "Txn": Etcdserverpb_TxnRequest.self,
                 "Watch": Etcdserverpb_WatchRequest.self, "Compact": Etcdserverpb_CompactionRequest.self,
-                "LeaseGrant": Etcdserverpb_LeaseGrantRequest.self,
+                "LeaseGrant": Etcdserverpb_LeaseGrantRequest.self, "RangeStream": Etcdserverpb_RangeRequest.self,
             ]
             let method = String(path.split(separator: "/").last ?? "")
             guard let type = types[method] else { return method + "()" }
@@ -69,13 +74,12 @@ extension ConformanceTests {
             options.target = Target(endpoints: [proxy.endpoint])
             options.selection.areas = ["kubernetes"]
             options.isExclusive = true
-            // This slow case has the requests of the one on duplicates.
-            let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter {
-                !$0.id.contains("starvation")
-            }
+            options.model.duration = .seconds(2)
+            let cases = try Suite.load(directory: ConformanceTests.casesDirectory)
             let report = try await Runner(cases, options: options).run()
             await proxy.stop()
-            #expect(report.results.count > 20 && report.results.filter { $0.outcome != .passed }.map(\.id) == [])
+            #expect(report.results.count > 20)
+            #expect(report.results.filter { $0.outcome != .passed }.map { "\($0.id): \($0.outcome.message)" } == [])
             // The runner asks for the members, to name their number in the report.
             #expect(shapes.all.withLock { $0 }.subtracting(Self.recorded) == ["MemberList()"])
             #expect(try await CaseContext(target: server.target, prefix: "/", level: .v35).list().count == 0)

@@ -7,6 +7,8 @@ import Synchronization
 /// A mutation: a change of requests, responses, errors or streams.
 struct Mutation: Sendable {
     typealias Read = @Sendable (Etcdserverpb_RangeRequest) async throws -> Etcdserverpb_RangeResponse
+    /// Sends a request for the method with this path to the real server.
+    typealias Forward = @Sendable (String, [UInt8]) async throws -> [UInt8]
 
     let name: String
     /// The areas in which a case must detect the mutation on etcd; empty if only `kubernetes` is tried.
@@ -20,7 +22,11 @@ struct Mutation: Sendable {
     /// Creates the state for one watch stream: a function that changes each response.
     var onWatch: (@Sendable () -> @Sendable (Etcdserverpb_WatchResponse) -> [Etcdserverpb_WatchResponse])?
     var onKeepAlive: (@Sendable (inout Etcdserverpb_LeaseKeepAliveResponse) -> Void)?
+    var onListPart: (@Sendable (inout Etcdserverpb_RangeResponse) -> Void)?
+    /// Handles a unary call with calls of its own. If it returns nil, the request is passed on.
+    var onCall: @Sendable (String, [UInt8], Forward) async throws -> [UInt8]? = { _, _, _ in nil }
     var repeatedMethod: String?
+    var unimplementedMethod: String?
 
     init(_ name: String, in areas: String..., change: (inout Mutation) -> Void) {
         self.name = name
@@ -46,7 +52,7 @@ struct Mutation: Sendable {
     }
 
     func makeStream(_ method: String) -> StreamMutation {
-        StreamMutation(method: method, watch: onWatch?(), keepAlive: onKeepAlive)
+        StreamMutation(method: method, watch: onWatch?(), keepAlive: onKeepAlive, listPart: onListPart)
     }
 
     // MARK: Typed forms
@@ -100,6 +106,7 @@ struct StreamMutation: Sendable {
     let method: String
     let watch: (@Sendable (Etcdserverpb_WatchResponse) -> [Etcdserverpb_WatchResponse])?
     let keepAlive: (@Sendable (inout Etcdserverpb_LeaseKeepAliveResponse) -> Void)?
+    let listPart: (@Sendable (inout Etcdserverpb_RangeResponse) -> Void)?
 
     func responses(_ message: [UInt8]) -> [[UInt8]] {
         if method == "/etcdserverpb.Watch/Watch", let watch,
@@ -111,6 +118,12 @@ struct StreamMutation: Sendable {
             var response = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
         {
             keepAlive(&response)
+            return (try? response.serializedBytes()).map { [$0] } ?? []
+        }
+        if method == Mutation.rangeStream, let listPart,
+            var response = try? Etcdserverpb_RangeStreamResponse(serializedBytes: message)
+        {
+            listPart(&response.rangeResponse)
             return (try? response.serializedBytes()).map { [$0] } ?? []
         }
         return [message]

@@ -66,7 +66,10 @@ private final class ProxyDispatcher: RPCDispatcher {
 
     var methodCount: Int { Self.table.count }
 
-    func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { Self.table.find(path) }
+    func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? {
+        if String(decoding: path, as: UTF8.self) == mutation.unimplementedMethod { return nil }
+        return Self.table.find(path)
+    }
 
     func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
 
@@ -76,9 +79,17 @@ private final class ProxyDispatcher: RPCDispatcher {
         let path = Self.paths[call.method.index]
         let request = mutation.request(method, [UInt8](message))
         let deadline = call.deadline
+        let forward: Mutation.Forward = { method, request in
+            guard let index = Self.methods.firstIndex(where: { $0.path == method }) else {
+                throw TestFailure("there is no method \(method)")
+            }
+            return try await upstream.unary(Self.paths[index], request, deadline: deadline)
+        }
+
         Task {
-            do throws(RPCStatus) {
-                if let response = mutation.instead(method, request) {
+            do {
+                let handled = try await mutation.onCall(method, request, forward)
+                if let response = handled ?? mutation.instead(method, request) {
                     call.eventLoop.execute { call.reply(response) }
                     return
                 }
@@ -91,7 +102,7 @@ private final class ProxyDispatcher: RPCDispatcher {
                 let response = changed ?? mutation.reply(method, request, reply)
                 call.eventLoop.execute { call.reply(response) }
             } catch {
-                let status = mutation.status(error)
+                let status = mutation.status(error as? RPCStatus ?? RPCStatus(.internal, "\(error)"))
                 call.eventLoop.execute { call.fail(status) }
             }
         }

@@ -54,7 +54,8 @@ extension ConformanceTests {
             var options = RunOptions()
             options.stopsAtFirstFailure = true
             options.patience = .zero
-            options.isExclusive = cases.contains(where: \.needsOwnServer)
+            options.isExclusive = cases.contains { $0.needsOwnServer || $0.sharesModelCheck }
+            options.model.duration = .seconds(3)
 
             for attempt in [cases.filter { $0.id == hint }, cases] where !attempt.isEmpty {
                 if let id = try await failures(mutation, server, of: attempt, options).first { return id }
@@ -69,15 +70,15 @@ extension ConformanceTests {
 
             // The area runs on Martlet, because the reference etcd fails some of its cases without any mutation.
             if mutation.whyUnnoticed == nil {
+                let cases = suite.filter { $0.area == "kubernetes" && $0.sharesModelCheck == mutation.needsModelCheck }
                 row.kubernetes = try await ConformanceTests.withMartlet { server, _ in
-                    try await detect(
-                        mutation, server, among: suite.filter { $0.area == "kubernetes" }, hint: hints?.kubernetes)
+                    try await detect(mutation, server, among: cases, hint: hints?.kubernetes)
                 }
             }
 
             // Cases that wait a long time are left out. Other cases detect the same mutations sooner.
             let cases = suite.filter {
-                mutation.areas.contains($0.area) && !$0.needsOwnServer && !$0.id.contains("expir")
+                mutation.areas.contains($0.area) && !$0.needsOwnServer && !$0.isSlow && !$0.sharesModelCheck
             }
             if !cases.isEmpty { row.general = try await detect(mutation, etcd, among: cases, hint: hints?.general) }
             return row
@@ -93,11 +94,16 @@ extension ConformanceTests {
             try text.write(toFile: path, atomically: true, encoding: .utf8)
         }
 
-        /// `MARTLET_MUTATION_TABLE` writes a new page to that file.
+        /// The soak tries all mutations, and other runs every fourth. `MARTLET_MUTATION_TABLE` tries all too, and
+        /// writes a new page to that file.
         @Test("every mutation is detected, and by the area kubernetes if an API server would notice it")
         func all() async throws {
             let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
+
+            let table = Binaries.environment("MARTLET_MUTATION_TABLE")
+            let triesAll = Soak.isOn || table != nil
+            let tried = Mutation.all.enumerated().filter { triesAll || $0.offset % 4 == 0 }.map(\.element)
 
             // The runs mostly wait for responses that never come, so several can run at once.
             let workers = 6
@@ -107,7 +113,7 @@ extension ConformanceTests {
                     group.addTask {
                         let etcd = try await launcher.start()
                         var rows: [String: Row] = [:]
-                        for (number, mutation) in Mutation.all.enumerated() where number % workers == worker {
+                        for (number, mutation) in tried.enumerated() where number % workers == worker {
                             rows[mutation.name] = try await row(for: mutation, etcd: etcd)
                         }
                         return rows
@@ -116,9 +122,10 @@ extension ConformanceTests {
                 for try await some in group { rows.merge(some) { first, _ in first } }
             }
 
-            #expect(Set(Mutation.unnoticed.values.joined()).isSubset(of: rows.keys))
-            if let path = Binaries.environment("MARTLET_MUTATION_TABLE") { return try writeTable(rows, to: path) }
-            #expect(Set(known.keys) == Set(rows.keys), "mutations.md is out of date")
+            let names = Set(Mutation.all.map(\.name))
+            #expect(Set(Mutation.unnoticed.values.joined()).isSubset(of: names))
+            if let table { return try writeTable(rows, to: table) }
+            #expect(Set(known.keys) == names, "mutations.md is out of date")
         }
 
         /// `APIServerTests` shows the same for the area `kubernetes`.

@@ -5,7 +5,7 @@ import SwiftProtobuf
 
 extension Mutation {
     /// All mutations that the suite must detect.
-    static let all: [Mutation] = reads + writes + errors + watches + others + ofDatabases
+    static let all: [Mutation] = reads + writes + errors + watches + others + ofDatabases + ofHistories
 
     private static let put = "/etcdserverpb.KV/Put"
     static let txn = "/etcdserverpb.KV/Txn"

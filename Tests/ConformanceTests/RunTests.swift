@@ -11,36 +11,32 @@ import Testing
 
 extension ConformanceTests {
     @Suite("against servers", .serialized) struct RunTests {
-        /// `SafetyTests` runs the other cases.
-        @Test("Martlet passes the cases that need a private server")
-        func martlet() async throws {
-            let program = try Binaries.martlet()
-            #expect(try await QuickRun.passed(program, "martlet", runs: 4, where: \.needsOwnServer) >= 100)
-        }
-
         @Test("the reference passes the suite, so the cases are right")
         func reference() async throws {
             let program = try Binaries.etcd()
             let areas: Set = [
                 "kv", "txn", "range", "revisions", "errors", "health", "http", "lock", "election", "gateway",
             ]
-            #expect(try await QuickRun.passed(program, "etcd-3.5.1", areas: areas, runs: 2) >= 200)
+            // The cases that apply only up to an older level cannot run on Martlet.
+            let passed = try await QuickRun.passed(program, "etcd-3.5.1", runs: 2) {
+                areas.contains($0.area) || $0.until != nil
+            }
+            #expect(passed >= 200)
         }
 
-        @Test("a member without a leader names the members that have not started as the reason")
-        func unstartedMembers() async throws {
-            let launcher = try ServerLauncher(command: try Binaries.martlet())
-            defer { launcher.discard() }
-            var options = RunOptions()
-            options.launcher = launcher
-            options.selection.filters = ["not-enough-started-members"]
-            let report = try await Runner(try Suite.load(directory: ConformanceTests.casesDirectory), options: options)
-                .run()
-            QuickRun.expectSuccess(report)
-            #expect(report.count("pass") == 1)
+        @Test("unlike etcd, Martlet keeps the previous pairs of a running watch through compactions")
+        func previousPairs() async throws {
+            try await ConformanceTests.withMartlet { _, options in
+                options.isExclusive = true
+                let strict = Case("guarantees", "strict", doc: "", needs: [.private]) {
+                    try await GuaranteeCases.previousUnderCompaction($0, mayLoseHistory: false)
+                }
+                let report = try await Runner([strict], options: options).run()
+                #expect(report.results.map(\.outcome) == [.passed])
+            }
         }
 
-        @Test("cases that stop, suspend and change servers also run on three members")
+        @Test("three members pass the cases for clusters, and those that stop, suspend and change servers")
         func members() async throws {
             let program = try Binaries.martlet()
             let launcher = try ServerLauncher(command: "env SWIFT_BACKTRACE=enable=no \(program)")
@@ -48,14 +44,21 @@ extension ConformanceTests {
             var options = RunOptions()
             options.launcher = launcher
             options.memberCount = 3
-            options.selection.filters = [
-                "graceful-restart", "paused-process", "add-and-remove-learner", "request-bytes-flag", "tls/alpn",
+
+            let others = [
+                "guarantees/graceful-restart", "guarantees/etcd-20418-paused-process", "cluster/add-and-remove-learner",
+                "limits/request-bytes-flag", "tls/alpn",
             ]
-            let report = try await Runner(
-                try Suite.load(directory: ConformanceTests.casesDirectory), options: options
-            ).run()
+            let all = try Suite.load(directory: ConformanceTests.casesDirectory)
+            let ofClusters = all.filter { $0.needs.contains(.cluster) }.map(\.id)
+            options.selection.filters = ofClusters + others
+            options.selection.isExact = true
+
+            let report = try await Runner(all, options: options).run()
             QuickRun.expectSuccess(report)
-            #expect(report.memberCount == 3 && report.count("pass") == 4 && report.count("skip") == 1)
+            #expect(report.memberCount == 3)
+            #expect(report.count("pass") == ofClusters.count + 4)
+            #expect(report.count("skip") == 1)
         }
 
         @Test("an interrupted run leaves nothing behind")
@@ -111,7 +114,7 @@ extension ConformanceTests {
             var options = RunOptions()
             options.target = Target(endpoints: server.target.endpoints)
             options.selection.areas = ["kv", "txn", "lease"]
-            let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter { !$0.id.contains("expir") }
+            let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter { !$0.isSlow }
             let report = try await Runner(cases, options: options).run()
             #expect(report.count("pass") > 50)
             #expect(report.results.contains { if case .skipped = $0.outcome { true } else { false } })

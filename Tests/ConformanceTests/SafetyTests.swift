@@ -1,5 +1,6 @@
 import Foundation
 import MartletConformanceRuns
+import MartletTestSupport
 import Testing
 
 @testable import MartletConformance
@@ -7,6 +8,8 @@ import Testing
 extension ConformanceTests {
     @Suite("a store that matters") struct SafetyTests {
         private static let shares = 4
+        /// Only the soak runs all shares of the cases.
+        private static let triedShares = (0..<shares).filter { Soak.isOn || $0 == 0 }
 
         /// Keys before, between and after those of the suite, with history, a lease, a user and a role.
         private static let contents = """
@@ -50,25 +53,24 @@ extension ConformanceTests {
                 let before = try await state(of: server)
 
                 options.isExclusive = isExclusive
+                options.model.duration = .seconds(1)
                 let report = try await Runner(cases, options: options).run()
                 #expect(try await state(of: server) == before)
                 return report
             }
         }
 
-        @Test("all cases leave foreign keys, history, leases and users as they were", arguments: 0..<shares)
+        @Test("all cases leave foreign keys, history, leases and users as they were", arguments: triedShares)
         func allCases(share: Int) async throws {
             // The private cases are in every share, so that each is tried with and without --exclusive.
             let cases = try Suite.load(directory: ConformanceTests.casesDirectory).enumerated()
                 .filter { $0.offset % Self.shares == share || $0.element.needsOwnServer }.map(\.element)
-            var report = try await runOnUsedStore(cases, isExclusive: share.isMultiple(of: 2))
+                .filter { Soak.isOn || !$0.isSlow }
+            let report = try await runOnUsedStore(cases, isExclusive: share.isMultiple(of: 2))
 
             #expect(report.stopReason == nil && report.count("pass") > 100)
             let refused = report.results.filter { $0.outcome.message.contains("did not send") }
             #expect(refused.map(\.id) == [], "these cases lack `needs: private`")
-
-            // Some of the slow cases race against a lease, which a busy machine loses.
-            report.results.removeAll { QuickRun.isSlow($0.id) }
             QuickRun.expectSuccess(report)
         }
 

@@ -41,7 +41,7 @@ package enum Suite {
     static var codeCases: [Case] {
         KVCases.all + RevisionCases.all + WatchCases.all + LeaseCases.all + MaintenanceCases.all + ClusterCases.all
             + LimitCases.all + TransportCases.all + HTTPCases.all + TLSCases.all + ConcurrencyCases.all
-            + GuaranteeCases.all + FaultCases.all + KubernetesCases.all + KubernetesObjectCases.all
+            + GuaranteeCases.all + FaultCases.all + KubernetesCases.all + KubernetesObjectCases.all + ModelCases.all
     }
 }
 

@@ -80,6 +80,9 @@ struct ChoiceOptions: ParsableArguments {
     @Flag(help: "Each --case is the whole name of a case.")
     var exact = false
 
+    @Flag(help: "Leave out the cases that are declared slow. Most of them race against a short lease.")
+    var noSlow = false
+
     @Option(help: "Cases that hold at this API level (3.4, 3.5, 3.6, 3.7); default: what the server's version claims.")
     var level: String?
 
@@ -98,6 +101,7 @@ struct ChoiceOptions: ParsableArguments {
         selection.areas = Set(areas)
         selection.filters = filters
         selection.isExact = exact
+        selection.includesSlow = !noSlow
         return selection
     }
 }

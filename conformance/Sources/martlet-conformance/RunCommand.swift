@@ -36,6 +36,15 @@ struct RunCommand: AsyncParsableCommand {
     var server: String?
     @Option(help: ArgumentHelp("Waits at least this long for each response or event.", valueName: "seconds"))
     var timeout = 60
+    @Option(help: ArgumentHelp("Chooses the random requests of the model check.", valueName: "number"))
+    var seed = ModelOptions().seed
+    @Option(help: ArgumentHelp("How long the model check sends random requests.", valueName: "seconds"))
+    var duration = ModelOptions().duration.components.seconds
+    @Option(
+        help: ArgumentHelp(
+            "A shell command that kills the store at --endpoints, starts it in the background, and exits. "
+                + "The model check runs it under load.", valueName: "command"))
+    var restartCommand: String?
     @Flag(help: "Stop at the first failure of a required case.")
     var failFast = false
     @Flag(help: "No progress display.")
@@ -102,6 +111,7 @@ struct RunCommand: AsyncParsableCommand {
         let values = [
             ("--endpoints", endpoints), ("--cacert", cacert), ("--cert", cert), ("--key", key),
             ("--server-command", serverCommand), ("--level", choice.level), ("--cases", casesOption.cases),
+            ("--restart-command", restartCommand),
         ]
 
         var words = [ProcessArguments.programPath]
@@ -109,7 +119,20 @@ struct RunCommand: AsyncParsableCommand {
         if members > 1 { words += ["--members", "\(members)"] }
         if exclusive { words.append("--exclusive") }
         if .seconds(timeout) != RunOptions().patience { words += ["--timeout", "\(timeout)"] }
+        if seed != ModelOptions().seed { words += ["--seed", "\(seed)"] }
+        if .seconds(duration) != ModelOptions().duration { words += ["--duration", "\(duration)"] }
         return words
+    }
+
+    private func makeModelOptions() throws -> ModelOptions {
+        guard 1...604_800 ~= duration else { throw SuiteError("--duration must be from 1 to 604800 seconds") }
+        if restartCommand != nil, endpoints == nil { throw SuiteError("--restart-command needs --endpoints") }
+
+        var options = ModelOptions()
+        options.seed = seed
+        options.duration = .seconds(duration)
+        options.restartCommand = restartCommand
+        return options
     }
 
     /// Checks before the run that the report can be written.
@@ -141,6 +164,7 @@ struct RunCommand: AsyncParsableCommand {
         options.selection = try choice.selection()
         guard 1...3600 ~= timeout else { throw SuiteError("--timeout must be from 1 to 3600 seconds") }
         options.patience = .seconds(timeout)
+        options.model = try makeModelOptions()
         options.command = repeatCommand
         options.stopsAtFirstFailure = failFast
 

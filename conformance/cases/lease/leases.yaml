@@ -176,6 +176,7 @@ cases:
       - {ended: k}
 
   - name: expiry
+    slow: true
     doc: A lease that is not renewed expires after its TTL, not before, and deletes its keys in one revision [https://etcd.io/docs/v3.6/learning/api/#lease-api]
     steps:
       - {call: Lease/LeaseGrant, request: {TTL: 2}, save: {lease: ID}}
@@ -191,6 +192,7 @@ cases:
       - {call: KV/Range, request: {key: a, range_end: z}, response: {count: 0}}
 
   - name: kept-alive-does-not-expire
+    slow: true
     doc: A lease that is renewed outlives its TTL [https://etcd.io/docs/v3.6/learning/api/#lease-api]
     steps:
       - {call: Lease/LeaseGrant, request: {TTL: 2}, save: {lease: ID}}
@@ -204,6 +206,7 @@ cases:
       - {call: KV/Range, request: {key: a}, response: {count: 1}}
 
   - name: detached-key-survives-expiry
+    slow: true
     doc: A key that was put again without the lease outlives it [rpc.proto, PutRequest.lease]
     steps:
       - {call: Lease/LeaseGrant, request: {TTL: 2}, save: {lease: ID}}

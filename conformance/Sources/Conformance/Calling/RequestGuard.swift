@@ -33,7 +33,7 @@ final class RequestGuard: Sendable {
         var isClosed = false
     }
 
-    private let access: StoreAccess
+    let access: StoreAccess
     private let prefix: String
     private let state = Mutex(State())
 

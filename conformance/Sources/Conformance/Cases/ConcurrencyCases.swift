@@ -107,6 +107,7 @@ enum ConcurrencyCases {
             }
             return RegisterOperation(kind, start: start, end: now())
         } catch {
+            if !error.isOutage { context.fail(CaseFailure("a call on \(key): expected success, got \(error)")) }
             return RegisterOperation(kind, start: start, end: nil)
         }
     }

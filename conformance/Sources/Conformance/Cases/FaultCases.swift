@@ -103,6 +103,7 @@ enum FaultCases {
         for round in 0..<rounds {
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 4) }
+            try await load.awaitWrite()
             try await Task.sleep(for: .milliseconds(150))
             try await disturb(context, round)
             try await Task.sleep(for: .milliseconds(20 * round))

@@ -17,11 +17,12 @@ enum GuaranteeCases {
         Case(
             "guarantees", "thousand-keys-on-a-lease",
             doc: "A thousand keys of one lease expire in one revision, in one watch response, each with its old value "
-                + "[kubernetes, lease_manager.go]", timeout: .seconds(60), body: thousandKeys),
+                + "[kubernetes, lease_manager.go]", timeout: .seconds(60), isSlow: true, body: thousandKeys),
         Case(
             "guarantees", "prev-kv-under-compaction",
-            doc: "Every event except a creation has the old value, even if a compaction comes before its delivery "
-                + "[k8s#76675, etcd#10681]", needs: [.private], timeout: .seconds(60), body: previousUnderCompaction),
+            doc: "Every event except a creation has the old value, unless a compaction has removed it "
+                + "[rpc.proto, prev_kv; k8s#76675, etcd#10681]", needs: [.private], timeout: .seconds(60),
+            body: { try await previousUnderCompaction($0, mayLoseHistory: true) }),
         Case(
             "guarantees", "etcd-18089-delete-at-compacted-revision",
             doc: "A delete whose revision is compacted at the same time still reaches the watches [etcd#18089]",
@@ -98,7 +99,8 @@ enum GuaranteeCases {
         try context.expectEqual(try await context.list("events/").count, 0, "keys left")
     }
 
-    private static let previousUnderCompaction: @Sendable (CaseContext) async throws -> Void = { context in
+    /// - Parameter mayLoseHistory: false demands more than the API does: that no compaction affects a running watch.
+    static func previousUnderCompaction(_ context: CaseContext, mayLoseHistory: Bool) async throws {
         var watches: [WatchReader] = []
         for number in 0..<6 { watches.append(try await context.watch("load/", endpoint: number)) }
 
@@ -116,10 +118,20 @@ enum GuaranteeCases {
         compacting.cancel()
         await compacting.value
 
+        var compacted: Int64 = 0
+        if mayLoseHistory { compacted = try await context.revision() }
+
+        // These writes replace values that have lived through the compactions.
+        await load.run(writers: 4, count: 25)
         let last = try await context.put("load/last", "x")
-        for watch in watches {
-            var log = WatchLog()
-            while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
+
+        nextWatch: for watch in watches {
+            var log = WatchLog(compacted: compacted)
+            while log.lastRevision < last {
+                let response = try await watch.nextResponse()
+                if mayLoseHistory, response.compactRevision > log.lastRevision { continue nextWatch }
+                try log.take(response)
+            }
             try log.checkComplete(load.acknowledged)
         }
     }

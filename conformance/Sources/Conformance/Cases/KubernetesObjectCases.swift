@@ -58,9 +58,10 @@ enum KubernetesObjectCases {
 
     private static let replacedLease: @Sendable (CaseContext) async throws -> Void = { context in
         let long = try await context.grant(ttl: 300)
-        let short = try await context.grant(ttl: 4)
-        for name in ["events/a", "events/b"] { try await context.put(name, "old", lease: short) }
-        let created = try await context.put("masterleases/a", lease: short)
+        let created = try await context.withShortLease(ttl: 4) { short in
+            for name in ["events/a", "events/b"] { try await context.put(name, "old", lease: short) }
+            return try await context.put("masterleases/a", lease: short)
+        }
         try await context.put("events/a", "new", lease: long)
         try await context.put("events/b", "new")
 

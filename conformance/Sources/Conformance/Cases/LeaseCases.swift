@@ -12,7 +12,7 @@ enum LeaseCases {
         Case(
             "lease", "many-expire",
             doc: "Hundreds of leases with the same TTL all expire, each with its keys in one revision "
-                + "[learning/api, lease API]", timeout: .seconds(60)
+                + "[learning/api, lease API]", timeout: .seconds(60), isSlow: true
         ) { context in
             var leases: [Int64: Set<Data>] = [:]
             let watch = try await context.watch("k")
@@ -34,7 +34,7 @@ enum LeaseCases {
         },
         Case(
             "lease", "not-before-its-time",
-            doc: "No lease expires before its TTL, however busy the server is [api_guarantees, lease]"
+            doc: "No lease expires before its TTL, however busy the server is [api_guarantees, lease]", isSlow: true
         ) { context in
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 4) }

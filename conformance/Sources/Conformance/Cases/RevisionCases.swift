@@ -38,9 +38,15 @@ enum RevisionCases {
         let load = WriteLoad(context)
         let writing = Task { await load.run(writers: 4, count: 250) }
 
+        // A compaction that overtook the watch could cancel it, or remove the previous pairs of its events.
+        var log = WatchLog()
+        try log.take(try await watch.nextResponse())
         for _ in 0..<15 {
             try await Task.sleep(for: .milliseconds(20))
-            let revision = try await context.revision()
+            let revision = load.newestRevision
+            while log.lastRevision < revision { try log.take(try await watch.nextResponse()) }
+            if revision <= 5 { continue }
+
             do throws(RPCStatus) { try await context.compact(revision - 5) } catch {
                 guard error.code == .outOfRange else { throw error }
             }
@@ -48,7 +54,6 @@ enum RevisionCases {
 
         await writing.value
         let last = try await context.put("load/last", "x")
-        var log = WatchLog()
         while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
         try log.checkComplete(load.acknowledged)
 

@@ -169,11 +169,10 @@ enum WatchCases {
 
     /// Reads until the writers have finished and all their events have arrived. Checks each progress response, and
     /// returns the number of progress responses.
-    static func follow(
-        _ context: CaseContext, _ watch: WatchReader, _ load: WriteLoad, until writing: Task<Void, Never>,
-        from start: Int64 = 0
+    private static func follow(
+        _ context: CaseContext, _ watch: WatchReader, _ load: WriteLoad, until writing: Task<Void, Never>
     ) async throws -> Int {
-        var log = WatchLog(isStrict: !context.isAPIServer)
+        var log = WatchLog()
         // A progress response promises that all events up to `revision` have been sent. `seen` is the revision of the
         // last event before that response.
         var promises: [(revision: Int64, seen: Int64)] = []
@@ -187,11 +186,9 @@ enum WatchCases {
 
             let isProgress = response.watchID == -1 || response.events.isEmpty
             if isProgress {
-                if !context.isAPIServer {
-                    let isBare = response.events.isEmpty && !response.canceled && !response.created
-                    try context.expect(isBare && response.compactRevision == 0, "progress has more than a revision")
-                    try context.expect(response.header.revision >= (promises.last?.revision ?? 0), "progress went back")
-                }
+                let isBare = response.events.isEmpty && !response.canceled && !response.created
+                try context.expect(isBare && response.compactRevision == 0, "progress has more than a revision")
+                try context.expect(response.header.revision >= (promises.last?.revision ?? 0), "progress went back")
                 promises.append((response.header.revision, log.lastRevision))
             } else {
                 try log.take(response)
@@ -199,7 +196,7 @@ enum WatchCases {
         }
 
         await writing.value
-        try log.checkComplete(load.acknowledged, from: start)
+        try log.checkComplete(load.acknowledged)
 
         // Events after a progress response must be newer than its revision.
         let revisions = log.counts.keys.sorted()
@@ -418,7 +415,7 @@ enum WatchCases {
         let watch = try await context.watch("load/", from: first)
         try await context.compact(current)
 
-        var log = WatchLog()
+        var log = WatchLog(compacted: current)
         while log.lastRevision < current {
             let response = try await watch.nextResponse()
             if response.canceled {

@@ -7,7 +7,7 @@ import FoundationEssentials
 /// - `name`: a few words joined by hyphens; area and name together identify the case;
 /// - `doc`: the behaviour that is checked, followed by its source after a dash or in brackets;
 /// - `level`, `until`: the first and the last API level that the case applies to;
-/// - `needs`, `flags`, `required`, `timeout` (seconds): see `Case`;
+/// - `needs`, `flags`, `required`, `slow`, `timeout` (seconds): see `Case`;
 /// - `vars`: variables; `rows`: a list of maps of variables, each of which makes a case of its own (`row` names it);
 /// - `steps`: see `Step`.
 enum CaseFile {
@@ -38,7 +38,10 @@ enum CaseFile {
             let location = "\(file): \(name)"
             try check(
                 item,
-                ["name", "doc", "level", "until", "needs", "flags", "required", "timeout", "vars", "rows", "steps"],
+                [
+                    "name", "doc", "level", "until", "needs", "flags", "required", "slow", "timeout", "vars", "rows",
+                    "steps",
+                ],
                 location)
 
             let known = fileVariables.merging(try variables(item["vars"], location)) { _, new in new }
@@ -75,7 +78,7 @@ enum CaseFile {
             needs: try needs(variables["needs"] ?? inherited("needs"), location),
             serverFlags: (inherited("flags")?.list ?? []).compactMap(\.text),
             isRequired: inherited("required")?.bool ?? true,
-            timeout: .seconds(Int64(inherited("timeout")?.integer ?? 60))
+            timeout: .seconds(Int64(inherited("timeout")?.integer ?? 60)), isSlow: item["slow"]?.bool ?? false
         ) { context in
             try await StepRunner(context, variables: variables).run(parsed)
         }

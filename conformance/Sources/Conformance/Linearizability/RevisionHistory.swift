@@ -54,25 +54,16 @@ package struct RevisionHistory: Sendable {
 
     /// An operation that started after another one had ended must not have an older revision.
     private func realTimeViolation() -> String? {
-        let byStart = operations.sorted { $0.start < $1.start }
-        let byEnd = operations.sorted { $0.end < $1.end }
-        var newest: Int64 = 0
-        var newestWrite: Int64 = 0
-        var next = 0
+        let floor = RevisionFloor(operations.map { (time: $0.end, revision: $0.revision, source: ()) })
 
-        for operation in byStart {
-            while next < byEnd.count, byEnd[next].end < operation.start {
-                newest = max(newest, byEnd[next].revision)
-                if case .write(let revision, _) = byEnd[next].kind { newestWrite = max(newestWrite, revision) }
-                next += 1
-            }
-
+        for operation in operations.sorted(by: { $0.start < $1.start }) {
+            let newest = floor.revision(before: operation.start)
             if operation.revision < newest {
                 return
                     "an operation answered with revision \(operation.revision) began after one with \(newest) had ended"
             }
-            if case .write(let revision, _) = operation.kind, revision <= newestWrite {
-                return "two writes one after the other have revisions \(newestWrite) and \(revision)"
+            if case .write(let revision, _) = operation.kind, revision == newest {
+                return "two writes one after the other have revisions \(newest) and \(revision)"
             }
         }
         return nil

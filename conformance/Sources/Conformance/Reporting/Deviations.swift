@@ -21,6 +21,12 @@ package struct Deviations: Sendable {
             let reworded = failure.replacing("an answer", with: "a response").replacing("answer", with: "response")
             return message.contains(failure) || message.contains(reworded)
         }
+
+        /// Returns whether `failure` quotes a message that the model check has replaced.
+        func quotes(_ earlierMessage: String) -> Bool {
+            let words = (failure ?? "").filter(\.isLetter).replacing("answer", with: "response")
+            return !words.isEmpty && earlierMessage.filter(\.isLetter).contains(words)
+        }
     }
 
     private var entries: [Entry] = []
@@ -50,6 +56,17 @@ package struct Deviations: Sendable {
 
     /// The reason why the case may fail; nil if it must pass.
     package subscript(id: String) -> String? { entries.first { $0.covers(id) }?.reason }
+
+    /// The reason why the case may fail with this message, under any name that it or its check has had.
+    func reason(for item: Case, failure: String) -> String? {
+        let ids = item.allIDs + (item.property?.earlierCases ?? []).map { item.area + "/" + $0 }
+        if let reason = ids.compactMap({ self.reason($0, failure: failure) }).first { return reason }
+
+        let earlierMessages = item.property?.earlierMessages ?? []
+        return entries.first { entry in
+            ids.contains { entry.covers($0) } && earlierMessages.contains(where: entry.quotes)
+        }?.reason
+    }
 
     /// The reason why the case may fail with this message; nil if it may not.
     package func reason(_ id: String, failure: String) -> String? {

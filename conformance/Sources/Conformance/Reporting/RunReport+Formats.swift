@@ -35,6 +35,7 @@ extension RunReport {
             for line in result.details where result.outcome.isFailure { text += "          \(line)\n" }
         }
 
+        if let modelSummary { text += "\n\(modelSummary)\n" }
         if let stopReason { text += "\n\(stopReason)\n" }
         return text + "\n" + summary + "\n"
     }

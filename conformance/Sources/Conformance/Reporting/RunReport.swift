@@ -83,6 +83,8 @@ package struct RunReport: Sendable {
     package var results: [CaseResult] = []
     /// A sentence that says why the run has stopped early; nil if it is complete.
     package var stopReason: String?
+    /// How much the model check has covered; nil if it has not run.
+    package var modelSummary: String?
 
     package init(endpoints: [String], version: String, level: Level, memberCount: Int) {
         self.endpoints = endpoints

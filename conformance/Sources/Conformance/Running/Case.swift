@@ -32,11 +32,15 @@ package struct Case: Sendable {
     package let isRequired: Bool
     /// Time limit for the case.
     package let timeout: Duration
+    /// True if the case takes long, or races against a short lease, which it can lose on a busy machine.
+    package let isSlow: Bool
+    /// What the case asks of the model check; nil if it does not use that check.
+    var property: Property?
     let body: @Sendable (CaseContext) async throws -> Void
 
     package init(
         _ area: String, _ name: String, doc: String, level: Level = .v34, until: Level? = nil, needs: Set<Need> = [],
-        serverFlags: [String] = [], isRequired: Bool = true, timeout: Duration = .seconds(60),
+        serverFlags: [String] = [], isRequired: Bool = true, timeout: Duration = .seconds(60), isSlow: Bool = false,
         body: @escaping @Sendable (CaseContext) async throws -> Void
     ) {
         self.area = area
@@ -48,6 +52,7 @@ package struct Case: Sendable {
         self.serverFlags = serverFlags
         self.isRequired = isRequired
         self.timeout = timeout
+        self.isSlow = isSlow
         self.body = body
     }
 
@@ -55,14 +60,20 @@ package struct Case: Sendable {
     /// that area.
     private var formerArea: String? { area == "guarantees" ? "kubernetes" : nil }
 
-    /// `id`, and the ID that the case had in earlier releases.
-    var currentAndFormerIDs: [String] { [id] + (formerArea.map { [$0 + "/" + name] } ?? []) }
+    /// True if the case shares the run's model check with other cases.
+    package var sharesModelCheck: Bool { property != nil }
+
+    /// The IDs that select the case: its own, its group's, and the one that it had in earlier releases.
+    var allIDs: [String] {
+        if sharesModelCheck { return [id, ModelCases.groupID] }
+        return [id] + (formerArea.map { [$0 + "/" + name] } ?? [])
+    }
 
     /// Returns whether `--only` and `--case` choose the case. Empty lists choose all cases.
     package func isChosen(areas: some Collection<String>, filters: [String]) -> Bool {
         guard !filters.isEmpty else { return areas.isEmpty || areas.contains(area) }
         let isInAreas = areas.isEmpty || areas.contains { $0 == area || $0 == formerArea }
-        return isInAreas && filters.contains { filter in currentAndFormerIDs.contains { $0.contains(filter) } }
+        return isInAreas && filters.contains { filter in allIDs.contains { $0.contains(filter) } }
     }
 
     /// True if the case needs a private server.
@@ -98,9 +109,14 @@ package struct Level: Sendable, Hashable, Comparable, CustomStringConvertible {
 package struct CaseFailure: Error, Sendable, CustomStringConvertible {
     package let description: String
     /// The calls that led to the failure. They are captured here, because other tasks of the case may go on.
-    let calls = Transcript.current?.lastCalls ?? []
+    let calls: [Exchange]
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String) { self.init(description, calls: Transcript.current?.lastCalls ?? []) }
+
+    init(_ description: String, calls: [Exchange]) {
+        self.description = description
+        self.calls = calls
+    }
 }
 
 /// The reason why a case cannot run here.

@@ -50,11 +50,19 @@ extension CaseContext {
     func write(
         _ operation: Etcdserverpb_RequestOp, _ key: Data, ifAt revision: Int64, endpoint: Int? = nil
     ) async throws(RPCStatus) -> Etcdserverpb_TxnResponse {
-        var request = Etcdserverpb_TxnRequest()
-        request.compare = [.modRevision(key, equals: revision)]
-        request.success = [operation]
-        if revision != 0 { request.failure = [.range(key)] }
-        return try await txn(request, endpoint: endpoint)
+        try await txn(Etcdserverpb_TxnRequest(operation, key, ifAt: revision), endpoint: endpoint)
+    }
+
+    /// Runs `writes` with a new lease. If a slow store lets the TTL pass before they are done, it is right to refuse
+    /// them, so they run again with a longer lease.
+    func withShortLease(ttl: Int64, _ writes: (Int64) async throws -> Int64) async throws -> Int64 {
+        let start = ContinuousClock.now
+        do {
+            return try await writes(try await grant(ttl: ttl))
+        } catch let status as RPCStatus where status.message == RecordingClient.noLeaseText {
+            guard ContinuousClock.now - start >= .seconds(ttl) else { throw status }
+            return try await withShortLease(ttl: ttl * 2, writes)
+        }
     }
 
     private func read(_ key: Data, endpoint: Int?) async throws(RPCStatus) -> Etcdserverpb_RangeResponse {
@@ -62,5 +70,15 @@ extension CaseContext {
         request.key = key
         request.limit = 1
         return try await call(Method(.range), request, endpoint: endpoint)
+    }
+}
+
+extension Etcdserverpb_TxnRequest {
+    /// An API server's compare-and-swap.
+    init(_ operation: Etcdserverpb_RequestOp, _ key: Data, ifAt revision: Int64) {
+        self.init()
+        compare = [.modRevision(key, equals: revision)]
+        success = [operation]
+        if revision != 0 { failure = [.range(key)] }
     }
 }

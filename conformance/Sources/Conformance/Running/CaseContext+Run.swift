@@ -6,7 +6,8 @@ extension CaseContext {
     /// failure.
     func run(_ item: Case, hasCrashed: @escaping @Sendable () -> Bool) async -> (outcome: Outcome, calls: [Exchange]) {
         let transcript = Transcript()
-        let error = await Transcript.$current.withValue(transcript) { await failure(of: item, hasCrashed) }
+        let thrown = await Transcript.$current.withValue(transcript) { await failure(of: item, hasCrashed) }
+        let error: (any Error)? = backgroundFailure ?? thrown
         let lastCalls = error == nil ? [] : transcript.lastCalls
         let lastError = error is RPCStatus ? transcript.lastError : nil
         await disconnect()

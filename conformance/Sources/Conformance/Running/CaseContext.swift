@@ -19,6 +19,7 @@ package final class CaseContext: Sendable {
     package let launcher: ServerLauncher?
     /// True if calls take the forms that Kubernetes' API server sends; see `CaseContext+APIServer`.
     package let isAPIServer: Bool
+    let model: ModelRun
 
     private struct Leftovers {
         var streams: [MessageStream] = []
@@ -26,10 +27,12 @@ package final class CaseContext: Sendable {
     }
 
     private let leftovers = Mutex(Leftovers())
+    private let firstBackgroundFailure = Mutex<CaseFailure?>(nil)
 
     package init(
         target: Target, prefix: String, endpoint: Int = 0, level: Level, server: PrivateServer? = nil,
-        launcher: ServerLauncher? = nil, isAPIServer: Bool = false, access: StoreAccess = .shared
+        launcher: ServerLauncher? = nil, isAPIServer: Bool = false, access: StoreAccess = .shared,
+        model: ModelRun = ModelRun()
     ) {
         self.target = Target(target, guardedBy: RequestGuard(access, prefix: prefix))
         self.prefix = prefix
@@ -38,9 +41,15 @@ package final class CaseContext: Sendable {
         self.server = server
         self.launcher = launcher
         self.isAPIServer = isAPIServer
+        self.model = model
     }
 
     // MARK: Expectations
+
+    var backgroundFailure: CaseFailure? { firstBackgroundFailure.withLock { $0 } }
+
+    /// Fails the case from a task whose result it does not await.
+    func fail(_ failure: CaseFailure) { firstBackgroundFailure.withLock { $0 = $0 ?? failure } }
 
     /// Fails the case unless `condition` holds.
     package func expect(_ condition: Bool, _ message: @autoclosure () -> String) throws {

@@ -12,6 +12,7 @@ package struct RunOptions: Sendable {
     /// The API level; nil to use the level of the server's version.
     package var level: Level?
     package var selection = Selection()
+    package var model = ModelOptions()
     package var stopsAtFirstFailure = false
     /// A case waits at least this long for an event that must happen. Zero keeps each case's own limit.
     package var patience: Duration = .seconds(60)

@@ -18,6 +18,7 @@ package final class Runner {
     private let options: RunOptions
     private let progress: Progress
     private let servers: Servers
+    private let model: ModelRun
     private let runName = String(UInt32.random(in: 0...UInt32.max), radix: 36)
 
     /// The values of `CaseContext.isAPIServer` of the cases that have begun.
@@ -35,6 +36,13 @@ package final class Runner {
         self.options = options
         self.progress = progress
         servers = Servers(options)
+
+        let selected = (try? options.selection.apply(to: cases, level: nil)) ?? []
+        let failsRun: ModelRun.Verdict = { property, failure in
+            guard let item = selected.first(where: { $0.property == property }) else { return false }
+            return options.deviations.reason(for: item, failure: failure.description) == nil
+        }
+        model = ModelRun(options.model, failsRun: failsRun)
     }
 
     /// Runs the selected cases. Throws `SuiteError` if there is none, or if no server can be reached.
@@ -53,7 +61,10 @@ package final class Runner {
 
     private func runAll() async throws -> RunReport {
         // A typo is reported before any server is started.
-        _ = try options.selection.apply(to: cases, level: options.level)
+        let selected = try options.selection.apply(to: cases, level: options.level)
+        if options.model.restartCommand != nil, !selected.contains(where: \.sharesModelCheck) {
+            throw SuiteError("only the model check uses --restart-command: add --case \(ModelCases.groupID)")
+        }
         var report = try await emptyReport()
 
         let chosen = try options.selection.apply(to: cases, level: report.level)
@@ -73,6 +84,11 @@ package final class Runner {
             let result = await run(item, number: number, report)
             if Task.isCancelled { break }
             report.results.append(result)
+            report.modelSummary = model.summary
+            if let reason = model.stopReason {
+                report.stop(because: reason, of: ordered.count)
+                return report
+            }
             if result.outcome.isFailure, result.isRequired, options.stopsAtFirstFailure { break }
         }
 
@@ -104,9 +120,7 @@ package final class Runner {
 
         if let target = options.target, !servers.areEndpointsPrivate {
             let start = ContinuousClock.now
-            if await StoreChecks.isNearlyFull(target) {
-                return "the store is less than 64 MiB below its quota, so further cases could fill it"
-            }
+            if await StoreChecks.isNearlyFull(target) { return StoreChecks.nearlyFull }
             countTimeout(since: start)
         }
 
@@ -156,9 +170,10 @@ package final class Runner {
         guard case .failed(let message) = result.outcome else { return result }
 
         result.command = (options.command + ["--exact", "--case", item.id]).map(Shell.quoted).joined(separator: " ")
-        if let reason = item.currentAndFormerIDs.compactMap({ options.deviations.reason($0, failure: message) }).first {
+        if let reason = options.deviations.reason(for: item, failure: message) {
             result.outcome = .deviates(message, reason: reason)
-        } else {
+        } else if !item.sharesModelCheck {
+            // The model check takes as long as the user has asked, so its time says nothing about timeouts.
             countTimeout(since: start)
         }
         return result
@@ -172,7 +187,7 @@ package final class Runner {
         let server = item.needsNewServer ? store.members[number % store.members.count] : nil
         let context = CaseContext(
             target: store.target, prefix: prefix(isAPIServer) + "\(number)/", endpoint: number, level: level,
-            server: server, launcher: options.launcher, isAPIServer: isAPIServer, access: store.access)
+            server: server, launcher: options.launcher, isAPIServer: isAPIServer, access: store.access, model: model)
         let (outcome, calls) = await context.run(item) { store.hasCrashed }
         var result = CaseResult(item, outcome)
         result.calls = calls

@@ -5,6 +5,7 @@ package struct Selection: Sendable {
     package var filters: [String] = []
     /// True if a filter must be the whole ID.
     package var isExact = false
+    package var includesSlow = true
 
     package init() {}
 
@@ -15,8 +16,8 @@ package struct Selection: Sendable {
             throw SuiteError("no case matches --case \(filter); `martlet-conformance list` prints their names")
         }
 
-        let chosen = cases.filter { matches($0, areas: areas, filters: filters) }
-        if chosen.isEmpty { throw SuiteError("no case matches this selection of --only and --case") }
+        let chosen = cases.filter { matches($0, areas: areas, filters: filters) && (includesSlow || !$0.isSlow) }
+        if chosen.isEmpty { throw SuiteError("no case matches this selection of --only, --case and --no-slow") }
         guard let level else { return chosen }
 
         let applicable = chosen.filter { $0.level <= level && level <= ($0.until ?? level) }
@@ -26,6 +27,6 @@ package struct Selection: Sendable {
 
     private func matches(_ item: Case, areas: Set<String>, filters: [String]) -> Bool {
         guard item.isChosen(areas: areas, filters: filters) else { return false }
-        return !isExact || filters.isEmpty || item.currentAndFormerIDs.contains(where: filters.contains)
+        return !isExact || filters.isEmpty || item.allIDs.contains(where: filters.contains)
     }
 }

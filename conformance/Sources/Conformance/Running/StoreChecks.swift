@@ -21,6 +21,7 @@ enum StoreChecks {
     /// The free space that a store needs below its quota. No case writes more than half of it to a server that the
     /// suite has not started.
     private static let freeBytesMin: Int64 = 64 << 20
+    static let nearlyFull = "the store is less than 64 MiB below its quota, so further cases could fill it"
 
     /// Returns whether a key is neither from the store itself, nor under a case's prefix, `conformance/RUN/NUMBER/`.
     static func isForeign(_ key: Data) -> Bool {
@@ -106,6 +107,7 @@ enum StoreChecks {
 }
 
 extension RPCStatus {
-    /// True if the server could not be reached, or did not respond in time.
-    var isOutage: Bool { code == .unavailable || code == .deadlineExceeded }
+    /// True if the server could not be reached, or did not respond in time. etcd reports some of its own
+    /// timeouts with the code UNKNOWN.
+    var isOutage: Bool { code == .unavailable || code == .deadlineExceeded || message == "context deadline exceeded" }
 }

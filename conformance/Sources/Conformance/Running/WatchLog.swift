@@ -9,8 +9,8 @@ struct WatchLog {
         var revision: Int64
     }
 
-    /// False to check only what Kubernetes' API server reads: neither the header, nor the previous pair's revision.
-    private let isStrict: Bool
+    /// The highest revision that may have been compacted. Events up to it may lack their previous pair (rpc.proto).
+    private let compacted: Int64
     /// Number of events of each revision.
     private(set) var counts: [Int64: Int] = [:]
     private(set) var changes: [Int64: [RevisionHistory.Change]] = [:]
@@ -21,7 +21,7 @@ struct WatchLog {
     /// True if the last response was a fragment, so that the next response may continue its revision.
     private var isFragmentOpen = false
 
-    init(isStrict: Bool = true) { self.isStrict = isStrict }
+    init(compacted: Int64 = 0) { self.compacted = compacted }
 
     /// Checks one response, except the `created` one. Throws `CaseFailure` with the violated guarantee.
     mutating func take(_ response: Etcdserverpb_WatchResponse) throws {
@@ -37,7 +37,7 @@ struct WatchLog {
         isFragmentOpen = response.fragment
 
         for event in response.events { try take(event) }
-        if isStrict, response.header.revision < lastRevision {
+        if response.header.revision < lastRevision {
             throw CaseFailure(
                 "a response's revision \(response.header.revision) is older than its event \(lastRevision)")
         }
@@ -68,12 +68,12 @@ struct WatchLog {
         let revision = event.kv.modRevision
         let isCreation = event.type == .put && event.kv.createRevision == revision
         if isCreation, event.hasPrevKv { throw CaseFailure("the creation at \(revision) has a previous pair") }
-        if !isCreation, !event.hasPrevKv {
+        if !isCreation, !event.hasPrevKv, revision > compacted {
             throw CaseFailure("the event of \(key) at \(revision) has no previous pair")
         }
 
         guard event.hasPrevKv, let known = states[event.kv.key] else { return }
-        guard event.prevKv.value == known.value, !isStrict || event.prevKv.modRevision == known.revision else {
+        guard event.prevKv.value == known.value, event.prevKv.modRevision == known.revision else {
             throw CaseFailure(
                 "the event of \(key) at \(revision) has the pair of \(event.prevKv.modRevision) as its previous one, "
                     + "that of \(known.revision) was")
@@ -81,8 +81,8 @@ struct WatchLog {
     }
 
     /// Checks that the watch delivered all changes of every acknowledged write.
-    func checkComplete(_ acknowledged: [Int64: Int], from start: Int64 = 0) throws {
-        for (revision, count) in acknowledged.sorted(by: { $0.key < $1.key }) where revision >= start {
+    func checkComplete(_ acknowledged: [Int64: Int]) throws {
+        for (revision, count) in acknowledged.sorted(by: { $0.key < $1.key }) {
             guard counts[revision] == count else {
                 throw CaseFailure("revision \(revision) changed \(count) keys, the watch had \(counts[revision] ?? 0)")
             }

@@ -6,6 +6,9 @@ import NIOCore
 import Synchronization
 
 /// Clients that put, delete and change several keys at once. Records the acknowledged writes.
+///
+/// An outage leaves a write's outcome unknown. Any other error fails the case, and so do two writes with one revision,
+/// and a load of which every write has failed.
 final class WriteLoad: Sendable {
     private let context: CaseContext
     private let name: String
@@ -13,6 +16,7 @@ final class WriteLoad: Sendable {
     private let isStopRequested = Mutex(false)
     private let haveWritersFinished = Mutex(false)
     private let newest = Mutex<Int64>(0)
+    private let lastOutage = Mutex<RPCStatus?>(nil)
 
     init(_ context: CaseContext, name: String = "load/") {
         self.context = context
@@ -29,7 +33,7 @@ final class WriteLoad: Sendable {
 
     func stop() { isStopRequested.withLock { $0 = true } }
 
-    /// Runs `writers` clients until each has made `count` writes, or until `stop`. Ignores failed writes.
+    /// Runs `writers` clients until each has made `count` writes, or until `stop`.
     func run(writers: Int = 4, count: Int = .max, valueBytes: Int = 16) async {
         await withTaskGroup(of: Void.self) { group in
             for writer in 0..<writers {
@@ -40,7 +44,22 @@ final class WriteLoad: Sendable {
                 }
             }
         }
+
+        if newestRevision == 0, let outage = lastOutage.withLock({ $0 }) {
+            context.fail(CaseFailure("no write of the load succeeded; the last got \(outage)"))
+        }
         haveWritersFinished.withLock { $0 = true }
+    }
+
+    /// Waits until the store acknowledges another write.
+    func awaitWrite() async throws {
+        let before = newestRevision
+        let limit = Duration.seconds(5).atLeastMinimumWait
+        let deadline = ContinuousClock.now + limit
+        while newestRevision <= before {
+            try context.expect(ContinuousClock.now < deadline, "no write of the load succeeded within \(limit)")
+            try await Task.sleep(for: .milliseconds(10))
+        }
     }
 
     private func write(_ writer: Int, count: Int, valueBytes: Int) async {
@@ -67,14 +86,19 @@ final class WriteLoad: Sendable {
                 default: note(try await context.put(key, value, endpoint: writer), 1)
                 }
             } catch {
-                // A case may have stopped the server on purpose.
+                // A case may have stopped the server on purpose. etcd drops proposals while it moves its leader.
+                guard error.isOutage || error.message == "raft proposal dropped" else {
+                    return context.fail(CaseFailure("a write of \(key) under load: expected success, got \(error)"))
+                }
+                lastOutage.withLock { $0 = error }
                 try? await Task.sleep(for: .milliseconds(20))
             }
         }
     }
 
     private func note(_ revision: Int64, _ count: Int) {
-        changeCounts.withLock { $0[revision] = count }
+        let isRepeated = changeCounts.withLock { $0.updateValue(count, forKey: revision) != nil }
+        if isRepeated { context.fail(CaseFailure("two writes have revision \(revision)")) }
         newest.withLock { $0 = max($0, revision) }
     }
 }
