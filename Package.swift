@@ -495,7 +495,9 @@ let package = Package(
                 nio, posix,
             ],
             in: "Tests"),
-        tests("FirstStepsTests", ["MartletConformanceRuns", "MartletServerProcesses", "MartletTestSupport"]),
+        tests(
+            "FirstStepsTests",
+            ["MartletConformance", "MartletConformanceRuns", "MartletServerProcesses", "MartletTestSupport"]),
         tests(
             "ServerUnitTests",
             [

@@ -1,10 +1,13 @@
+import MartletConformance
 import MartletConformanceRuns
 import MartletTestSupport
 import Testing
 
 @Suite(.timeLimit(.minutes(20))) struct ConformanceRunTests {
+    /// `make test-servers` also runs the cases that need a process of their own.
     @Test func martletPassesTheSuite() async throws {
         let command = "env SWIFT_BACKTRACE=enable=no \(try Binaries.martlet())"
-        #expect(try await QuickRun.passed(command, "martlet", runs: 4) >= 600)
+        let passed = try await QuickRun.passed(command, "martlet", runs: 4) { !$0.needs.contains(.process) }
+        #expect(passed >= 600)
     }
 }

@@ -27,14 +27,16 @@ extension ClusterTests {
                 try await cluster.waitUntilEqual()
                 let away = followers[0]
                 await away.server.killHard()
-                // The last value of a repeated flag counts.
-                try away.server.launch(arguments(strangers, "member"))
+
+                // The stranger trusts the cluster's CA, so only the leader's check of clients can stop its calls. The
+                // last value of a repeated flag counts.
+                try away.server.launch(arguments(strangers, "member") + ["--peer-trusted-ca-file", files.authority])
                 try await surely { try await leader.client.put("without it", "1") }
-                try await eventually("both say why") {
-                    [away, leader].allSatisfy { $0.server.logText.lowercased().contains("certificate") }
+                try await eventually("the leader has refused the stranger's certificate") {
+                    leader.server.logText.contains(/rejected connection on peer endpoint.*was refused/)
                 }
-                try await Task.sleep(for: .seconds(3))
                 #expect(await away.status() == nil, "a member with a stranger's certificate was let in")
+
                 await away.server.killHard()
                 try await away.server.start()
                 try await cluster.waitUntilEqual()
