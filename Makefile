@@ -164,20 +164,23 @@ COMPUTING   := $(filter-out $(NETWORK) $(SUITES) $(SERVERS) $(UNITS) $(FIRST_STE
 
 only = --filter '^($(call joined,|,$1))\.'
 TOOLS := MARTLET_MINIO=$(CURDIR)/.build/minio/bin/minio MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE)
-TEST  := MARTLET_BIN=$(RELEASE) $(TOOLS) ./scripts/test
+TEST  := env MARTLET_BIN=$(RELEASE) $(TOOLS) ./scripts/test
+# $(STEP) NAME COMMAND prints the command's time, and adds it to the table of `test-all`.
+STEP  := ./scripts/step
 
 # All tiers, or those in TIERS, with their times.
-TIERS := test-system test lint test-servers
+TIERS := lint test-system test test-servers
 .PHONY: test-all test-servers test-system
 test-all:
 	@./scripts/tiers $(TIERS)
 
 # One debug build, all tests without a server, the conformance suite, and the README's commands on one member and on three.
-test: test-build
+test:
+	@$(STEP) "build: test" $(MAKE) --no-print-directory test-build
 	@./scripts/dependencies openssl
-	@./scripts/test units --no-parallel $(call only,$(UNITS))
-	@./scripts/test computing $(call only,$(COMPUTING))
-	@MARTLET_BIN=$(DEV) ./scripts/test first-steps $(call only,$(FIRST_STEPS))
+	@$(STEP) units ./scripts/test units --no-parallel $(call only,$(UNITS))
+	@$(STEP) computing ./scripts/test computing $(call only,$(COMPUTING))
+	@MARTLET_BIN=$(DEV) $(STEP) first-steps ./scripts/test first-steps $(call only,$(FIRST_STEPS))
 
 .PHONY: test-build
 test-build: libraries
@@ -206,21 +209,30 @@ quick-build: libraries
 
 # The optimised server under real clients, beside etcd, and on failing disks. Downloads wait, so they run beside the build.
 test-servers: libraries
-	@$(MAKE) --no-print-directory --jobs 2 test-programs server-downloads
-	./scripts/surface check $(RELEASE)
-	@$(MAKE) --no-print-directory test-link
-	@$(TEST) network --no-parallel $(call only,$(NETWORK))
-	@$(TEST) suites $(call only,$(SUITES))
-	@$(TEST) servers $(call only,$(SERVERS))
-	./scripts/cluster --check
-	./scripts/test-trace
-	@$(MAKE) --no-print-directory dev-build
-	./scripts/test-installation --pattern last_readme.py
+	@$(STEP) "build: test-servers" $(MAKE) --no-print-directory --jobs 2 test-programs server-downloads
+	@$(STEP) surface ./scripts/surface check $(RELEASE)
+	@$(STEP) link $(MAKE) --no-print-directory test-link
+	@$(STEP) network $(TEST) network --no-parallel $(call only,$(NETWORK))
+	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-suites test-conformance
+	@$(STEP) servers $(TEST) servers $(call only,$(SERVERS))
+	@$(STEP) "make cluster" ./scripts/cluster --check
+	@$(STEP) trace ./scripts/test-trace
+	@$(STEP) "build: make run" $(MAKE) --no-print-directory dev-build
+	@$(STEP) "make run" ./scripts/test-installation --pattern last_readme.py
+
+# The conformance suite runs one case at a time, and mostly waits, so these two run side by side.
+CONFORM := $(RELEASE)/martlet-conformance --server-command $(RELEASE)/martlet --cases conformance/cases --quiet
+.PHONY: test-suites test-conformance
+test-suites:
+	@$(STEP) suites $(TEST) suites $(call only,$(SUITES))
+
+test-conformance:
+	@$(STEP) conformance $(CONFORM) --no-slow --duration 10
 
 # The packages and the image on booted hosts, the console in a browser, lives, and real control planes.
 test-system: libraries
-	@$(MAKE) --no-print-directory downloads & \
-	    $(MAKE) --no-print-directory all-packages; status=$$?; wait $$! && exit $$status
+	@$(STEP) downloads $(MAKE) --no-print-directory downloads & \
+	    $(STEP) "build: the packages" $(MAKE) --no-print-directory all-packages; status=$$?; wait $$! && exit $$status
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
 
 .PHONY: all-packages
@@ -250,13 +262,12 @@ test-installation:
 	./scripts/test-installation
 
 test-operation:
-	./scripts/test-console
-	@$(MAKE) --no-print-directory fixed-lives
-	./scripts/kubernetes --members 1 --check
-	./scripts/kubernetes --members 3 --check
-	./scripts/test-undelete
-	./scripts/test-manifests
-	xargs --arg-file Tests/HostLife/fixed-lives.txt --max-lines=1 --max-procs 2 ./scripts/host-life
+	@$(STEP) console ./scripts/test-console
+	@$(STEP) "lives of members" $(MAKE) --no-print-directory fixed-lives
+	@$(STEP) "control plane" ./scripts/kubernetes --members 3 --check
+	@$(STEP) undelete ./scripts/test-undelete
+	@$(STEP) manifests ./scripts/test-manifests
+	@$(STEP) "lives of hosts" $(MAKE) --no-print-directory fixed-host-lives
 
 # The tests that use the stand-in for k3s, with a real program in its place.
 .PHONY: test-k3s
@@ -279,11 +290,15 @@ test-link: $(LINK)/replacements.o
 	$(LINK)/starved-pool
 
 # Lives mostly wait, so three run side by side.
-.PHONY: fixed-lives
+LIVES := fixed-lives.txt
+.PHONY: fixed-lives fixed-host-lives
 fixed-lives:
 	@if ./scripts/rights namespaces; then \
-	    xargs --arg-file Tests/Life/fixed-lives.txt --max-lines=1 --max-procs 3 ./scripts/life $(RELEASE); \
+	    xargs --arg-file Tests/Life/$(LIVES) --max-lines=1 --max-procs 3 ./scripts/life $(RELEASE); \
 	else echo "SKIPPED: the lives need the right to make namespaces"; [ "$$MARTLET_STRICT" != 1 ]; fi
+
+fixed-host-lives:
+	xargs --arg-file Tests/HostLife/$(LIVES) --max-lines=1 --max-procs 2 ./scripts/host-life
 
 # Runs the browser test with two minutes of load, and keeps its pictures.
 screenshots: build
@@ -295,8 +310,9 @@ test-programs: libraries $(LINK)/replacements.o
 	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
 	$(call tests,dev,$(NETWORK) $(SUITES) $(SERVERS))
 
-lint: format
-	./scripts/lint
+lint:
+	@$(STEP) format $(MAKE) --no-print-directory format
+	@$(STEP) "lint of the scripts" ./scripts/lint
 
 format:
 	swift format lint --strict --parallel --recursive Package.swift \
@@ -388,6 +404,9 @@ sanitize: shipped
 # them, the fuzzer, and each of the tests that kill and damage real members, to that time.
 SOAK_MINUTES :=
 SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
+# The soak runs all tests of the tiers again, so that no long form of a test depends on a filter here.
+ENDLESS   := ClusterSoak|MigrationSoak
+NOT_AGAIN := --skip 'InRealTime|$(ENDLESS)'
 soak: export MARTLET_SOAK := 1
 soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
 soak: server-downloads downloads shipped sanitize
@@ -396,15 +415,21 @@ soak: server-downloads downloads shipped sanitize
 	./scripts/raft-search --guards
 	./scripts/raft-search --deep
 	$(TEST) timed --no-parallel --filter InRealTime
-	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
-	$(TEST) soak --filter 'ClusterSoak|MigrationSoak'
+	$(TEST) long-units --no-parallel $(call only,$(UNITS) $(NETWORK)) $(NOT_AGAIN)
+	$(TEST) long-computing $(call only,$(COMPUTING) $(FIRST_STEPS)) $(NOT_AGAIN)
+	$(TEST) long-suites $(call only,$(SUITES)) $(NOT_AGAIN)
+	$(TEST) long-servers $(call only,$(SERVERS)) $(NOT_AGAIN)
+	$(TEST) soak --filter '$(ENDLESS)'
+	$(CONFORM) --seed $$(date +%s) --duration 120
+	$(CONFORM) --seed $$(date +%s) --duration 120 --members 3
+	./scripts/kubernetes --members 1 --check
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
-	@$(MAKE) --no-print-directory package
-	./scripts/test-installation -k test_embedded_etcd -k test_k3s_upgrade
-	./scripts/test-installation --pattern test_installer.py
+	@$(MAKE) --no-print-directory all-packages
+	@$(MAKE) --no-print-directory fixed-lives fixed-host-lives LIVES=soak-lives.txt
+	./scripts/test-installation
 	@$(MAKE) --no-print-directory test-chart
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
-	./scripts/test-console -k test_troubled_cluster
+	./scripts/test-console
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete
 	MARTLET_MANIFEST_SEED=$$(date +%s) MARTLET_MANIFEST_VARIATIONS=132 ./scripts/test-manifests
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(SOAK_SECONDS),3600)

@@ -26,4 +26,15 @@ jobs:
       - uses: actions/checkout@v4
       - run: make lint-workflows
         if: matrix.tier == 'lint'
+      - uses: actions/checkout@v4
+        if: matrix.tier == 'test'
+        with:
+          repository: etcd-io/raft
+          ref: v3.7.0
+          path: .build/raft
+      - name: Name the test files of etcd-io/raft
+        if: matrix.tier == 'test'
+        run: |
+          for part in quorum confchange; do cp .build/raft/"$part"/testdata/*.txt ".build/raft/$part/"; done
+          echo "RAFT_TESTDATA=$PWD/.build/raft" >>"$GITHUB_ENV"
       - run: .ci/run ${{ matrix.tier }}
