@@ -89,8 +89,8 @@ package final class ModelRun: Sendable {
         var remaining = options.duration
         var seed = options.seed
         while remaining > .zero, state.withLock({ $0.fatal.isEmpty }) {
-            let isShared = context.target.requestGuard.access == .shared
-            if isShared, await StoreChecks.isNearlyFull(context.target) { throw SuiteError(StoreChecks.nearlyFull) }
+            // The runner has checked the store before the first round.
+            if remaining < options.duration { try await checkStore(context.target) }
 
             let round = Round(context, seed: seed, duration: min(remaining, Self.roundDuration), restart: restart)
             var interruption: (any Error)?
@@ -111,6 +111,15 @@ package final class ModelRun: Sendable {
             seed &+= 1
         }
         state.withLock { $0.isComplete = true }
+    }
+
+    /// A long run must neither fill a shared store, nor compact one that another client has begun to use.
+    private func checkStore(_ target: Target) async throws {
+        switch target.requestGuard.access {
+        case .shared: if await StoreChecks.isNearlyFull(target) { throw SuiteError(StoreChecks.nearlyFull) }
+        case .exclusive: if let reason = await StoreChecks.foreignKeys(in: target) { throw SuiteError(reason) }
+        case .owned: break
+        }
     }
 
     private func check(_ recorded: Recorder.State, seed: UInt64) {
