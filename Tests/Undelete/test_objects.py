@@ -24,7 +24,8 @@ class Objects(Plane):
         self.place, key = self.folder / "backups", self.folder / "key"
         self.store = self.start_with_encrypted_backups(self.place, key)
         self.source = f"{self.place} --identity {key}"
-        self.start_api_server(self.store)
+        # Some kinds are stored in a beta version, which the comparison needs and the other control plane does not serve.
+        self.start_api_server(self.store, "--runtime-config=api/beta=true")
         self.start_controllers(CONTROLLERS)
 
         self.fill()
@@ -116,13 +117,16 @@ class Objects(Plane):
             self.assertEqual({file.stem for file in (files / "shop" / resource).iterdir()}, names)
         self.assertEqual((files / "shop/services/web.yaml").read_text().count("nodePort"), 1)
 
+        self.sh(f"martletctl resource export {self.folder}/all")
+        stored_as_beta = self.folder / "all/_cluster/volumeattributesclasses.storage.k8s.io"
+
         other = Plane()
         other.setUp()
         self.addCleanup(other.doCleanups)
         [store] = other.start(1)
         other.start_api_server(store, "--service-cluster-ip-range=10.43.0.0/16")
         other.start_controllers(CONTROLLERS)
-        other.shell(store, f"kubectl apply -R -f {files}/_cluster")
+        other.shell(store, f"kubectl apply -R -f {files}/_cluster -f {stored_as_beta}")
         eventually(other.call, "GET", f"{SHOP}/serviceaccounts/default")
         other.shell(store, f"kubectl apply -R -f {files}")
 

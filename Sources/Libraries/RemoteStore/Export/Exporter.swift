@@ -100,7 +100,7 @@ package struct Exporter {
         }
 
         // Pruning with the export would delete an applied object that it lacks.
-        let portable = PortableObject(decoded.object, in: placement.resource)
+        var portable = PortableObject(decoded.object, in: placement.resource)
         if portable.isGenerated, !options.includesGenerated, !LastApplied.isRecorded(in: header) {
             omittedCounts[placement.resource.fullName, default: 0] += 1
             return
@@ -116,6 +116,7 @@ package struct Exporter {
         }
 
         if let warning = portable.warning { warnings.append("\(key): \(warning)") }
+        portable.adoptVersionOfClients(bytes: value)
         try write(portable.manifest, at: placement, heading: heading)
     }
 

@@ -18,7 +18,7 @@ struct PortableObject {
         "kubernetes.io/service-account.uid", "batch.kubernetes.io/job-tracking",
     ]
 
-    private let stored: Unstructured
+    private var stored: Unstructured
     private let resourceName: String
     /// The entries of `managedFields`, other than those for the status.
     private let managers: [JSONValue]
@@ -27,6 +27,19 @@ struct PortableObject {
         self.stored = stored
         resourceName = resource.name
         managers = (stored["metadata"]?["managedFields"]?.array ?? []).filter { $0["subresource"]?.string != "status" }
+    }
+
+    /// Takes the API version that the clients used, if the stored bytes have the same fields in it.
+    ///
+    /// In the release that makes a kind stable, an API server still stores the beta version, which it may not serve.
+    mutating func adoptVersionOfClients(bytes: [UInt8]) {
+        let versions = Set(managers.compactMap { $0["apiVersion"]?.string })
+        guard stored.apiVersion.contains("beta"), versions.count == 1, let version = versions.first else { return }
+
+        var renamed = stored
+        renamed.apiVersion = version
+        var decoder = ProtobufDecoder(table: .kubernetes)
+        if (try? decoder.object(bytes, as: version)) == renamed { stored = renamed }
     }
 
     /// True if a cluster creates such an object by itself. In doubt it is false, so that the object is exported.

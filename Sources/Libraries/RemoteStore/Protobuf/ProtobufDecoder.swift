@@ -24,14 +24,17 @@ struct ProtobufDecoder {
     }
 
     /// Decodes a stored value. `ObjectHeader` describes its envelope.
-    mutating func object(_ stored: [UInt8]) throws(ObjectStoreError) -> Unstructured {
+    ///
+    /// - Parameter version: The API version to read the content as; nil for its own.
+    mutating func object(_ stored: [UInt8], as version: String? = nil) throws(ObjectStoreError) -> Unstructured {
         let form = StoredForm(stored)
         guard form == .plain else { throw ObjectStoreError(.undecodable, "the object is \(form)") }
 
         let envelope = try parts(of: .bytes(stored.dropFirst(ObjectHeader.protobufMagic.count)), count: 4)
         guard let content = envelope[2] else { throw damage("it has no content") }
         let type = try parts(of: envelope[1], count: 2)
-        let apiVersion = try text(type[1])
+        let ownVersion = try text(type[1])
+        let apiVersion = version ?? ownVersion
         let kind = try text(type[2])
 
         guard let index = table.indices["\(apiVersion).\(kind)"] else {
