@@ -83,7 +83,7 @@ items:
 - apiVersion: resource.k8s.io/v1
   kind: ResourceSlice
   metadata: {name: gpu}
-  spec: {driver: example.com, nodeName: one, pool: {name: a, resourceSliceCount: 1}}
+  spec: {driver: example.com, nodeName: one, pool: {name: a, resourceSliceCount: 1}, devices: [{name: a}]}
 - {apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: none}}
 - {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: none}}
 - apiVersion: admissionregistration.k8s.io/v1

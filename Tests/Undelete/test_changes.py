@@ -50,6 +50,15 @@ class Changes(Plane):
         self.assertIn("secret shop/web modified: it is encrypted", self.ctl("changes secret/web"))
         self.assertIn("--backups '' reads only the store", self.ctl("changes --backups missing", status=1))
 
+    def test_old_managers_do_not_hide_a_write_that_bypassed_the_api_server(self) -> None:
+        managers = [{1: "helm", 4: {1: 1_700_000_000}}, {1: "k3s", 4: {1: 1_700_000_001}}]
+        self.store.put(WEB, stored("apps/v1", "Deployment", {1: {17: managers}}))
+        self.store.put("/registry/configmaps/shop/derived", stored("v1", "ConfigMap", {1: {17: managers[1]}}))
+
+        [change] = self.changes()["changes"]
+        self.assertEqual(change["key"], WEB)
+        self.assertNotIn("manager", change)
+
     def test_a_time_chooses_versions_without_a_server(self) -> None:
         self.widget("bolt", 1)
         self.store.put(WEB, deployment("web", 1))

@@ -25,7 +25,7 @@ class Objects(Plane):
         self.store = self.start_with_encrypted_backups(self.place, key)
         self.source = f"{self.place} --identity {key}"
         # Some kinds are stored in a beta version, which the comparison needs and the other control plane does not serve.
-        self.start_api_server(self.store, "--runtime-config=api/beta=true")
+        self.start_api_server(self.store, "--runtime-config=storage.k8s.io/v1beta1,resource.k8s.io/v1beta2")
         self.start_controllers(CONTROLLERS)
 
         self.fill()
@@ -105,6 +105,7 @@ class Objects(Plane):
             self.sh(f"{undo} --yes --settle=0s")
         self.assertEqual(self.call("GET", f"{SHOP}/configmaps/cache")["data"], {"size": "small"})
         self.sh("kubectl -n shop get ingress web")
+        self.assertIn("ingress shop/web created", self.sh(command))
 
     def check_export(self) -> None:
         files = self.folder / "files"

@@ -44,16 +44,14 @@ extension Undeletion {
 
     /// Throws if Kubernetes' objects are under another prefix. Callers ask this when they have found nothing.
     package func refuseOtherPrefix(_ store: ObjectStore) async throws {
-        var advice: String?
-        if source.isStore {
-            advice = await store.prefixAdvice()
-        } else {
-            var search = PrefixSearch(root: registry.root)
-            _ = try? await forEachRecord(withPrefix: "/") { search.add($0.key.array) }
-            advice = search.advice
-        }
+        guard source.isStore else { return try await refuseOtherSavedPrefix() }
+        if let advice = await store.prefixAdvice() { throw UndeleteError.failure(advice) }
+    }
 
-        if let advice { throw UndeleteError.failure(advice) }
+    func refuseOtherSavedPrefix() async throws {
+        var search = PrefixSearch(root: registry.root)
+        _ = try? await forEachRecord(withPrefix: "/") { search.add($0.key.array) }
+        if let advice = search.advice { throw UndeleteError.failure(advice) }
     }
 
     /// The revision up to which the store's history is read. Any other source ends by itself.

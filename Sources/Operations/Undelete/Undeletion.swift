@@ -76,12 +76,14 @@ package struct Undeletion {
     }
 
     private func deletions(since seconds: Int?, live: [Bytes: Int64], at revision: Int64) async throws -> [Deletion] {
-        let log = try await source.read(
+        let (reader, _) = try await source.read(
             target, through: revision,
             reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: live)) }
-        ).reader.log
+        )
+        if !reader.hasKeys, !source.isStore { try await refuseOtherSavedPrefix() }
 
-        return DeletionList(log, live: live).all.reversed().filter { !isKnown($0.seconds ?? 0, toBeBefore: seconds) }
+        let all = DeletionList(reader.log, live: live).all
+        return all.reversed().filter { !isKnown($0.seconds ?? 0, toBeBefore: seconds) }
     }
 
     /// Finds a kind that the target does not define, by its definition or its objects in the source.

@@ -6,7 +6,7 @@ package struct FieldManager: Equatable {
         "clusterrole-aggregation-controller", "api-priority-and-fairness-config-producer-v1",
     ]
     /// The clocks of an API server and of the store may differ by this much.
-    private static let skewSecondsMax = 60
+    package static let skewSecondsMax = 60
 
     package let name: String
     package let seconds: Int64

@@ -47,9 +47,12 @@ extension ListedChange {
 
     mutating func noteWriter(of record: KeyRecord, after old: KeyRecord?) {
         let earlier = old.map { FieldManager.all(in: $0.bytes) } ?? []
-        guard let writer = FieldManager.writer(among: FieldManager.all(in: record.bytes), after: earlier) else {
-            return
-        }
+        let entries = FieldManager.all(in: record.bytes)
+        guard let writer = FieldManager.writer(among: entries, after: earlier) else { return }
+
+        // `undelete` and `revert` write old entries again. An API server creates an object with a single one.
+        let isStale = Int(writer.seconds) < (record.seconds ?? 0) - FieldManager.skewSecondsMax
+        guard !isStale, old != nil || entries.count == 1 else { return }
 
         manager = writer.name
         // In a gap, a later write may have left no entry.

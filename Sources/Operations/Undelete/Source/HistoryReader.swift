@@ -90,11 +90,16 @@ struct LogReader: HistoryReader {
 
     let goal: Goal
     var log: DeletionLog
+    var hasKeys = false
 
     var needsGapsNamed: Bool { true }
     var prefixes: [Bytes] { [Bytes(utf8: log.registry.root)] }
 
-    mutating func add(_ record: KeyRecord) { log.add(record) }
+    mutating func add(_ record: KeyRecord) {
+        hasKeys = true
+        log.add(record)
+    }
+
     mutating func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int?) { log.endPart(revisions) }
 
     func needsOlderPart(isAdjacent: Bool, before seconds: Int) -> Bool {

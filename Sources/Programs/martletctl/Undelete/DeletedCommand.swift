@@ -53,7 +53,6 @@ struct DeletedCommand: AsyncParsableCommand {
                 Output.error("Warning: \(undeletion.source.title) has no times, so --since leaves nothing out")
             }
             let deletions = try await undeletion.deletions(since: start)
-            if deletions.isEmpty, origin.from != nil { try await undeletion.refuseOtherPrefix(store) }
             progress.print(
                 isJSON
                     ? Self.json(deletions, undeletion.source) : Self.text(deletions, undeletion.source, since: start))
