@@ -380,7 +380,7 @@ class ChartWithPods(HostCase):
         self.as_user(replace + "\n" + wait.replace("statefulset martlet", "statefulset one-martlet"))
         self.await_finding("one-martlet-0", "All volumes are lost")
         listing = self.as_user(show.replace("backups/martlet", "backups/one"))
-        history = re.findall(r"\b[0-9a-f]{16}\b", listing[:listing.rindex(str(revision))])[-1]
+        [history] = set(re.findall(rf" {revision} .* ([0-9a-f]{{16}}) ", listing))
 
         self.restore_one_member(f"restore.flags.history={history}")
         self.check_members(["one-martlet-0"])

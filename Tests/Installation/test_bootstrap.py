@@ -4,6 +4,7 @@ import subprocess
 from support import Case
 from waiting import eventually
 
+DOCTOR = "doctor --command-timeout 2s || true"
 CLUSTER = ",".join(f"pod-{number}=http://127.0.1.{number}:2380" for number in range(3))
 
 
@@ -59,7 +60,7 @@ class Bootstrap(Case):
         self.launch(1, "waits for pod-2,")
         self.assertEqual(self.run_here("curl -sf http://127.0.1.1:2381/livez"), "ok")
         self.assertRegex(self.run_here("curl -si http://127.0.1.1:2381/readyz"), "(?s) 503 .*waits for pod-2")
-        self.assertRegex(self.ctl(1, "doctor || true"), "(?s)waits for pod-2.*kubectl -n stores logs")
+        eventually(lambda: self.assertRegex(self.ctl(1, DOCTOR), "(?s)waits for pod-2.*kubectl -n stores logs"))
 
         self.launch(2, "ready to serve client requests")
         eventually(self.ctl, 2, "put /key value")
@@ -70,7 +71,9 @@ class Bootstrap(Case):
         self.launch(1, "waits for pod-2,")
         self.launch(2, "starting Martlet")
 
-        # The command fails unless the member has joined the old cluster, and waits for its recovery.
+        remedy = "kubectl -n stores exec pod-1 -- martletctl member accept-data-loss"
+        eventually(lambda: self.assertIn(remedy, self.ctl(0, DOCTOR)))
+
         for number in [0, 1]:
             eventually(self.ctl, number, f"member accept-data-loss --data-dir pod-{number}")
         self.expect_data()

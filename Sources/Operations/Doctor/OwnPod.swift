@@ -26,6 +26,8 @@ package struct OwnPod {
         statefulSet = String(name[..<dash])
     }
 
+    package var logCommand: String { logs(of: name) }
+
     /// A member that has had no quorum since its start responds only at its metrics port.
     func metricsEndpoints(beside endpoints: [Endpoint]) -> [Endpoint] {
         endpoints.compactMap { endpoint in
@@ -58,6 +60,8 @@ package struct OwnPod {
         switch Rule(rawValue: finding.rule) {
         case .unreachable:
             return ("Keep all volumes. If two are lost, \(ofMajority). The log names the cause:", logs(of: pod))
+        case .endpointUnreachable:
+            return ("After its start, a member serves clients only once it has a quorum. See its log:", logCommand)
         case .quorumLost where startsService:
             return ("Keep all volumes. If two are lost, \(ofMajority). Check the other pods:", listing)
         case .quorumAtRisk where startsService, .memberDown where startsService:
@@ -71,7 +75,10 @@ package struct OwnPod {
         case .emptyDisk:
             return ("Before you accept a loss, check whether its old volume still exists:", "kubectl get pv")
         case .corrupt where finding.command.hasPrefix("martletctl member "):
-            return ("Unless it repairs itself, replace its volume:", "\(kubectl) delete pvc/data-\(pod) pod/\(pod)")
+            let remedy =
+                "If the other volumes were restored from old copies, it alone has the later writes, so \(ofMajority). "
+                + "Otherwise, unless it repairs itself, replace its volume:"
+            return (remedy, "\(kubectl) delete pvc/data-\(pod) pod/\(pod)")
         case .corrupt where finding.command.hasPrefix("martletctl snapshot "):
             return ("Keep its volume. Without an intact majority, \(following("Restore a backup")):", listing)
         case .clusterSplit, .strangerDials, .duplicateMember:

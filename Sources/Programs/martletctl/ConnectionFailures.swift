@@ -1,5 +1,6 @@
 import Glibc
 import MartletClient
+import MartletDoctor
 import MartletHost
 import MartletHostPlans
 import MartletToolSupport
@@ -68,9 +69,10 @@ enum ConnectionFailures {
 
     /// What a user should check after a connection has failed for `reason`.
     static func advice(for reason: String) -> String {
-        let isInContainer = OwnContainer(environment: Environment.value) != nil
-        let statusCommand = isInContainer ? "docker logs martlet" : "systemctl status martlet"
-        let logCommand = isInContainer ? "docker logs martlet" : "journalctl -u martlet"
+        var containerLog: String? = OwnPod(environment: Environment.value)?.logCommand
+        if OwnContainer(environment: Environment.value) != nil { containerLog = "docker logs martlet" }
+        let statusCommand = containerLog ?? "systemctl status martlet"
+        let logCommand = containerLog ?? "journalctl -u martlet"
 
         let causes: [(signs: [String], advice: String)] = [
             (

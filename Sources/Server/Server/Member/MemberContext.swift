@@ -10,6 +10,8 @@ final class MemberContext: Sendable {
     let configuration: ServerConfiguration
     let flags: CheckedFlags
     let stateMachine: StateMachine
+    /// The members that an empty member has found at its start. Its store lists none until the first snapshot.
+    let firstMembers: [ClusterMember]
     let inboxes: Inboxes
     let status: MemberStatus
     let metrics: ServerMetrics
@@ -35,6 +37,7 @@ final class MemberContext: Sendable {
 
         flags = restartState.flags
         stateMachine = core.stateMachine
+        firstMembers = core.recovery.firstMembers
         status = MemberStatus(applied: AppliedStatus(AppliedView(core.stateMachine)))
         metrics = restartState.ports.metrics
         identity = restartState.identity

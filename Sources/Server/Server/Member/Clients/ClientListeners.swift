@@ -74,7 +74,7 @@ struct ClientListeners {
         let monitor = signal.map { signal in
             let source = ConsoleSource(
                 configuration: configuration, stateMachine: stateMachine, status: status, metrics: metrics,
-                peers: peers, inboxes: inboxes, loops: loops)
+                peers: peers, firstMembers: context.firstMembers, inboxes: inboxes, loops: loops)
             return Monitor(source, signal: signal, on: loops[0].eventLoop)
         }
 

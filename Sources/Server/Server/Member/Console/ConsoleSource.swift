@@ -22,6 +22,7 @@ final class ConsoleSource: MonitoredMember {
     private let status: MemberStatus
     private let metrics: ServerMetrics
     private let peers: PeerNetwork
+    private let firstMembers: [ClusterMember]
     private let loops: [NIOLoopBound<ClientLoop>]
     private let files: HostFiles
     private let flags: [FlagReport]
@@ -33,13 +34,14 @@ final class ConsoleSource: MonitoredMember {
 
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, status: MemberStatus, metrics: ServerMetrics,
-        peers: PeerNetwork, inboxes: Inboxes, loops: [NIOLoopBound<ClientLoop>]
+        peers: PeerNetwork, firstMembers: [ClusterMember], inboxes: Inboxes, loops: [NIOLoopBound<ClientLoop>]
     ) {
         self.configuration = configuration
         self.stateMachine = stateMachine
         self.status = status
         self.metrics = metrics
         self.peers = peers
+        self.firstMembers = firstMembers
         self.loops = loops
         files = HostFiles(configuration, maintenance: inboxes.maintenance)
         flags = configuration.sharedFlags
@@ -175,10 +177,13 @@ final class ConsoleSource: MonitoredMember {
             return member
         }
 
-        // A member that waits for its first snapshot knows only its peers' IDs.
+        // A member that waits for its first snapshot knows only its peers' IDs, and the names from its start.
         if cluster.members.isEmpty {
             let ids = [cluster.observer] + peers.statuses().map { $0.member.description }
-            cluster.members = ids.map { ObservedMember(id: $0, name: $0, isLearner: false) }
+            cluster.members = ids.map { id in
+                let named: ClusterMember? = firstMembers.first { $0.id.description == id && !$0.name.isEmpty }
+                return ObservedMember(id: id, name: named?.name ?? id, isLearner: false)
+            }
         }
         return cluster
     }
