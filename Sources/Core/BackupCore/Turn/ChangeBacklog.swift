@@ -118,7 +118,11 @@ package final class ChangeBacklog: Sendable {
     }
 
     /// Forgets the batches that end no later than an entry.
-    func forget(through index: LogIndex) { forget { last, _ in last <= index } }
+    func forget(through index: LogIndex) {
+        // If an overflow has dropped later entries, the lag must still count from before them.
+        guard content.withLock({ $0.base.index <= index }) else { return }
+        forget { last, _ in last <= index }
+    }
 
     func forget(before time: Int) { forget { _, milliseconds in milliseconds < time } }
 
