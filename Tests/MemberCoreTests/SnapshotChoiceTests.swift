@@ -35,10 +35,12 @@ import Testing
         }
 
         world.propose(leader, .compact(Int64(count) + 1))
-        for _ in 0..<3 {
-            try world.tick()
+        for _ in 0..<10 {
             for node in world.nodes where node !== follower { try world.persist(node) }
+            try leader.driver?.take(.idleApply, itemsMax: 0)
+            try world.tick()
         }
+        try #require(leader.store?.numbers().versions == keys, "the history has not been removed")
     }
 
     @Test(
