@@ -71,18 +71,28 @@ extension ConformanceUnitTests {
         }
 
         @Test func onlyACompactionExcusesLostHistory() {
+            script.write("newer", ifAt: 20, .succeeded(revision: 30))
             let loseHistory: (HistoryScript) -> Void = {
-                $0.watch(from: 11, HistoryScript.event("new", 20, after: "old", hasPrevious: false))
-                $0.read(.list, at: 19, nil)
+                $0.watch(from: 11, $0.update, HistoryScript.event("newer", 30, after: "new", hasPrevious: false))
+                $0.read(.list, at: 29, nil)
             }
             #expect(violated { $0.watch(from: 11, .compacted) } == [.retention])
 
-            script.compact(19)
+            script.compact(29)
             #expect(violated { $0.watch(from: 11, .compacted) } == [])
             #expect(violated(by: loseHistory) == [.eventContent, .retention])
 
-            script.compact(20)
+            script.compact(30)
             #expect(violated(by: loseHistory) == [])
+        }
+
+        @Test func onlyAFewWatchesMayStartWithoutPreviousPairs() {
+            let bare = HistoryScript.event("new", 20, after: "old", hasPrevious: false)
+            for _ in 0..<3 { script.watch(from: 11, bare) }
+            #expect(violatedSoFar == [])
+
+            script.watch(from: 11, bare)
+            #expect(violatedSoFar == [.eventContent])
         }
 
         @Test func theWitnessDecidesAnUnknownOutcome() {

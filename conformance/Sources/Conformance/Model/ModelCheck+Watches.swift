@@ -1,11 +1,17 @@
 /// Compares the responses of watches with the model.
 extension ModelCheck {
+    /// etcd 3.7.1 starts a watch a moment before it notes `prev_kv`, so on a busy machine the first events of a rare
+    /// watch lack their previous pairs. An API server then lists again. This many watches of a round may start so.
+    private static let bareStartsMax = 3
+
     /// The changes that a watch has received, by their positions in the model. Those of one revision may come in any
     /// order.
     private struct Cursor {
         let keys: History.Keys
         var position: Int
         var received: Set<Int> = []
+        var hasHadPreviousPair = false
+        var hasBareStart = false
 
         /// The oldest change that the watch has yet to receive.
         mutating func nextDue(in model: StoreModel) -> StoreModel.Change? {
@@ -79,12 +85,14 @@ extension ModelCheck {
         } else if !cursor.received.insert(position).inserted {
             report(.eventOrder, "a watch got the event of revision \(event.revision) twice", [last, delivery])
         }
-        compare(event, delivery, with: model.changes[position])
+        compare(event, delivery, with: model.changes[position], &cursor)
     }
 
     private mutating func compare(
-        _ event: History.Event, _ delivery: History.Delivery, with change: StoreModel.Change
+        _ event: History.Event, _ delivery: History.Delivery, with change: StoreModel.Change, _ cursor: inout Cursor
     ) {
+        if event.previous != nil { cursor.hasHadPreviousPair = true }
+
         let before = model.lastChange(of: event.key, at: event.revision - 1)
         let problem: String
         if event.content != change.content {
@@ -95,7 +103,7 @@ extension ModelCheck {
             return
         } else if event.previous != nil {
             problem = "has a wrong previous pair"
-        } else if mayBeCompacted(event.revision - 1, at: delivery.time) {
+        } else if mayBeCompacted(event.revision - 1, at: delivery.time) || excuseBareStart(&cursor) {
             return
         } else {
             problem = "has no previous pair"
@@ -104,5 +112,13 @@ extension ModelCheck {
         report(
             .eventContent, "the event of \(event.key) at \(event.revision) \(problem)",
             [before?.cause, change.cause, delivery])
+    }
+
+    private mutating func excuseBareStart(_ cursor: inout Cursor) -> Bool {
+        if cursor.hasHadPreviousPair { return false }
+
+        if !cursor.hasBareStart { bareStartCount += 1 }
+        cursor.hasBareStart = true
+        return bareStartCount <= Self.bareStartsMax
     }
 }

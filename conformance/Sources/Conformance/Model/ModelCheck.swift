@@ -14,6 +14,8 @@ struct ModelCheck {
     private let puts: [History.Write]
 
     var model = StoreModel()
+    /// The number of watches whose first events have lacked their previous pairs without a compaction.
+    var bareStartCount = 0
     private var findings = Findings()
 
     static func violations(in history: History) -> [Violation] {
