@@ -62,6 +62,32 @@ import Testing
         }
     }
 
+    @Test(arguments: [400_000, 900_000, 1_500_000]) func compactionHealsWhereNoSnapshotFitted(freeBytes: Int) {
+        start(freeBytes: freeBytes, isOwnDisk: false)
+        for _ in 0..<110 {
+            loop(seconds: 10)
+            rig.member.storeBytes += 20_000
+            rig.member.historyBytes += 20_000
+        }
+        #expect(rig.lagSeconds > 0)
+
+        rig.member.storeBytes -= rig.member.historyBytes
+        rig.member.historyBytes = 0
+        rig.run(seconds: 20)
+
+        expectNewestStateWithoutDamage()
+    }
+
+    @Test func snapshotReplacesChangesThatAreLargerThanTheDirectory() {
+        start(freeBytes: 300_000, isOwnDisk: false)
+        rig.run(seconds: 10)
+
+        rig.payloadBytes = 400_000
+        rig.run(seconds: 50)
+
+        expectNewestStateWithoutDamage()
+    }
+
     @Test func extraSnapshotsDisplaceNoScheduledOnesAndTheNoteEnds() {
         start(freeBytes: 500_000, isOwnDisk: false)
         rig.run(seconds: 610)
@@ -172,7 +198,7 @@ import Testing
 
     @Test func sleepDoesNotAgeTheLastSnapshot() {
         rig.start()
-        rig.run(seconds: 610)
+        rig.run(seconds: 700)
 
         rig.member.seconds += 14 * 3600
         rig.runRound(.snapshots)

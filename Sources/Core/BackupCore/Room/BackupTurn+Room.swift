@@ -11,8 +11,9 @@ struct RoomState: Sendable {
     /// The end of the last relief; nil if there was enough room since, or if files have expired since.
     var reliefMilliseconds: Int?
     var bytesSinceRelief = 0
-    /// See `Thinning.isLarge`. It is as of the last relief.
-    var isLarge = false
+    var storeBytesAtRelief = 0
+    /// The size of all incremental files of the member's history.
+    var incrementalBytes = 0
     /// True if the last thinning could not remove a file. A snapshot would then only take more room.
     var isRemovalRefused = false
     /// The size of the newest snapshot; nil if there is none.
@@ -80,7 +81,10 @@ extension BackupTurn {
         }
 
         let isRecent = room.reliefMilliseconds.map { member.milliseconds - $0 < Self.reliefPauseMilliseconds } ?? false
-        if isRecent, room.bytesSinceRelief < size.worthwhileBytes { return false }
+        let hasGrown = room.bytesSinceRelief >= size.worthwhileBytes
+        let isNewlyRefused = room.bytesSinceRelief > 0 && refusalOfChanges(bytes: bytes) != nil
+        let wasCompacted = member.storeBytes < room.storeBytesAtRelief / 4 * 3
+        guard !isRecent || hasGrown || isNewlyRefused || wasCompacted else { return false }
 
         room.waitingBytes = bytes
         effects.wakesOtherLane = true
@@ -89,9 +93,20 @@ extension BackupTurn {
 
     /// Returns why an incremental file of this size may not be written; nil if it may.
     func refusalOfChanges(bytes: Int) -> BackupFailure? {
-        guard room.isLarge, case .known(let disk) = changes.reading else { return nil }
-        guard disk.endangersPods(writing: bytes, isUrgent: false) else { return nil }
-        return disk.refusal
+        guard case .known(let disk) = changes.reading else { return nil }
+
+        // If the store's history makes a snapshot too large, the next compaction must still find room for one.
+        let size = nextSnapshotSize.limited(to: member.storeBytes - member.historyBytes)
+        guard room.incrementalBytes + bytes >= size.worthwhileBytes else { return nil }
+
+        var spareBytes = disk.freeBytes - disk.reserveBytes
+        if room.incrementalBytes > disk.smallBytes {
+            if disk.endangersPods(writing: bytes, isUrgent: false) { return disk.refusal }
+            spareBytes = disk.freeBytes - disk.floorBytes
+        }
+
+        guard spareBytes >= size.lowBytes, spareBytes - bytes < size.roomBytes else { return nil }
+        return BackupFailure(.full, "the last free space of the backup location is kept for a snapshot")
     }
 
     /// Leaves out the unsent entries that a relief has superseded. No restore could reach their files, and a reader
@@ -118,6 +133,7 @@ extension BackupTurn {
 
         room.snapshotBytes = newest?.sizeBytes
         room.bytesSinceSnapshot = later.reduce(0) { $0 + ($1.sizeBytes ?? 0) }
+        room.incrementalBytes = files.filter { $0.name.kind == .changes }.reduce(0) { $0 + ($1.sizeBytes ?? 0) }
         room.extras.formIntersection(saved.map(\.text))
     }
 
@@ -174,7 +190,7 @@ extension BackupTurn {
     mutating func endRelief() {
         guard snapshots.round.relief.take() != nil else { return }
 
-        room.isLarge = thinning()?.isLarge ?? room.isLarge
+        room.storeBytesAtRelief = member.storeBytes
         room.waitingBytes = nil
         room.reliefMilliseconds = member.milliseconds
         room.bytesSinceRelief = 0
@@ -184,24 +200,27 @@ extension BackupTurn {
     /// Takes the result of a pruning, after the inventory has lost the removed files.
     mutating func noteRoom(after pruning: Pruning) {
         if pruning.isThinning { room.isRemovalRefused = !pruning.refusals.isEmpty }
+        let mayLeaveGap = pruning.isThinning || !pruning.removed.isEmpty
+        if mayLeaveGap, snapshots.round.relief != nil { noteNewBase() }
         guard !pruning.removed.isEmpty else { return }
 
         snapshots.round.reading = .outdated
         room.reliefMilliseconds = nil
-        room.isLarge = false
-        guard snapshots.round.relief != nil else { return }
-
-        let chain = ownFiles.map(\.name).filter { $0.chain == snapshots.round.chain }
-        if !chain.contains(where: { $0.kind == .changes }) {
-            let trusted = chain.filter { name in !snapshots.unverified.contains { $0.receipt.name == name } }
-            room.newBase = trusted.max(by: BackupName.precedes)
-        }
+        noteSizes()
 
         guard let end = pruning.thinnedEnd else { return }
         // By that time, the retention would have removed the files too.
         let expiry = member.milliseconds + schedule.rule.counts.newest * schedule.snapshotMilliseconds
         facts.thinned = LocationFacts.Thinned(end: end, expiryMilliseconds: expiry)
         effects.notices.append(.thinned(through: end, fileCount: pruning.removed.count))
+    }
+
+    private mutating func noteNewBase() {
+        let chain = ownFiles.map(\.name).filter { $0.chain == snapshots.round.chain }
+        guard !chain.contains(where: { $0.kind == .changes }) else { return }
+
+        let trusted = chain.filter { name in !snapshots.unverified.contains { $0.receipt.name == name } }
+        room.newBase = trusted.max(by: BackupName.precedes)
     }
 
     private mutating func beginThinning(_ files: [BackupFile]) {

@@ -67,4 +67,8 @@ struct SnapshotSize: Sendable {
     var roomBytes: Int { highBytes + highBytes / 4 }
     /// Fewer bytes of incremental files are not worth a snapshot.
     var worthwhileBytes: Int { max(1, lowBytes / 4) }
+
+    func limited(to bytes: Int) -> SnapshotSize {
+        SnapshotSize(lowBytes: min(lowBytes, bytes), highBytes: min(highBytes, bytes))
+    }
 }

@@ -25,10 +25,7 @@ struct Thinning {
     /// The space that a new snapshot would allow to free.
     private var removableBytes: Int { incrementalBytes + room.bytes(of: files.filter { extras.contains($0.text) }) }
 
-    var isWorthwhile: Bool { incrementalBytes >= size.worthwhileBytes }
-
-    /// True if the incremental files must give way to the pods.
-    var isLarge: Bool { isWorthwhile && incrementalBytes > room.smallBytes }
+    var isWorthwhile: Bool { incrementalBytes + waitingBytes >= size.worthwhileBytes }
 
     /// The space that is to be free beside the room for a snapshot; nil if it is free, or if no removal would help.
     var goalBytes: Int? {
@@ -36,6 +33,7 @@ struct Thinning {
         guard isWorthwhile, reachableBytes > room.reserveBytes else { return nil }
 
         let leftBytes = room.freeBytes - waitingBytes - size.roomBytes
+        let isLarge = incrementalBytes > room.smallBytes
         if isLarge, leftBytes < room.sparedBytes, reachableBytes > room.evictionBytes { return room.sparedBytes }
         if leftBytes < room.reserveBytes { return room.reserveBytes }
         return nil

@@ -42,6 +42,8 @@ package struct BackupMember: Sendable {
     package var revision: Int64 = 1
     /// The size of the store with its history, which a snapshot does not exceed.
     package var storeBytes = 0
+    /// The part of `storeBytes` that a compaction removes.
+    package var historyBytes = 0
     /// True if this process started with a new, empty store.
     package var beganEmpty = false
     package var leader = MemberID.none

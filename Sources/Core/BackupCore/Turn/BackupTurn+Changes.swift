@@ -77,6 +77,7 @@ extension BackupTurn {
             if snapshots.refusal == nil { snapshots.hasTriedRoom = false }
             ledger.note(receipt, member)
             room.bytesSinceSnapshot += receipt.sizeBytes
+            room.incrementalBytes += receipt.sizeBytes
             guard changes.link?.unread.isEmpty == false else { return .verify(receipt) }
             return noteSent(receipt, isRead: false)
 

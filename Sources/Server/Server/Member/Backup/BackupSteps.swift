@@ -90,6 +90,7 @@ final class BackupSteps: Sendable {
             id: id, lineage: lineage, milliseconds: BackupMetrics.nowMilliseconds, seconds: UTCTime.now)
         member.revision = numbers.currentRevision
         member.storeBytes = numbers.liveBytes
+        member.historyBytes = numbers.historyBytes
         member.beganEmpty = origin.awaitsBootstrap && lineage.ancestors.isEmpty
         member.leader = MemberID(raft.leader.load(ordering: .relaxed))
         if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }
