@@ -91,12 +91,12 @@ struct WorkloadTests {
         #expect(!rig.hasWarned)
     }
 
-    @Test("an installation of an hour raises nothing, whenever it begins", arguments: 20..<25)
+    @Test("an installation of an hour raises nothing, whenever it begins", arguments: 240..<245)
     func installation(startMinute: Int) {
         rig.idle(minutes: startMinute)
 
         rig.run(minutes: 60, "secrets", bytes: 1_000_000, perMinute: 30)
-        rig.idle(minutes: 20)
+        rig.idle(minutes: 240)
 
         #expect(!rig.hasWarned)
     }
@@ -111,6 +111,18 @@ struct WorkloadTests {
         #expect(growth.objects == 800)
         #expect(growth.key == "/registry/jobs/shop/o801")
         #expect(rig.meter.wear == nil)
+
+        rig.idle(minutes: 10)
+        #expect(rig.meter.growth == nil)
+    }
+
+    @Test("a leak in hourly steps is named after four hours, until it stops")
+    func stepwiseLeak() {
+        for _ in 0..<4 {
+            rig.run(minutes: 1, "jobs", bytes: 1_000_000, perMinute: 30)
+            rig.idle(minutes: 59)
+        }
+        #expect(rig.meter.growth?.resource == "/registry/jobs/")
 
         rig.idle(minutes: 10)
         #expect(rig.meter.growth == nil)

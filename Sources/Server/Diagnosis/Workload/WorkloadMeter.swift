@@ -5,13 +5,18 @@ import MartletPrimitives
 /// It samples the newest revisions in memory, so it costs a write nothing, and never scans the store. It sums the
 /// samples in periods of five minutes. Every period must be above the limit, so no burst counts, however large it is.
 package struct WorkloadMeter: Sendable {
+    /// Within the last `periods`, the store must have grown in any `window` consecutive ones.
+    private typealias Span = (periods: Int, window: Int)
+
     private static let periodSeconds = 300.0
     private static let daySeconds = 86400.0
     private static let sampledWritesMax = 256
     /// An hour has twelve periods. A shorter workload can reach into one more at each end.
     private static let wearPeriods = 14
-    /// Growth is judged over two periods at a time, because objects that come and go can hide it in one.
-    private static let growthPeriods = 16
+    /// Steady growth is judged over two periods at a time, because objects that come and go can hide it in one.
+    private static let steadyGrowth: Span = (periods: 16, window: 2)
+    /// A CronJob leaks in steps. This finds steps that are up to an hour apart, after four hours.
+    private static let stepwiseGrowth: Span = (periods: 48, window: 13)
 
     /// The resource that wears the disk; nil if none does.
     package private(set) var wear: WorkloadReport?
@@ -42,12 +47,15 @@ package struct WorkloadMeter: Sendable {
         let dataBytes = store.dataBytes
         let days = (seconds - opened.seconds) / Self.daySeconds
         open.close(days: days, grownBytes: dataBytes - opened.dataBytes, in: store)
-        periods = (periods + [open]).suffix(Self.growthPeriods)
+        periods = (periods + [open]).suffix(Self.stepwiseGrowth.periods)
         open = WritePeriod()
         opened = (seconds, dataBytes)
 
+        let freeBytes = quotaBytes - dataBytes
         wear = lastingWear()
-        growth = lastingGrowth(freeBytes: quotaBytes - dataBytes)
+        growth =
+            lastingGrowth(over: Self.steadyGrowth, freeBytes: freeBytes)
+            ?? lastingGrowth(over: Self.stepwiseGrowth, freeBytes: freeBytes)
     }
 
     private mutating func countNewWrites(_ store: some MeteredStore) {
@@ -99,20 +107,20 @@ package struct WorkloadMeter: Sendable {
 
     // MARK: Growth
 
-    private func lastingGrowth(freeBytes: Int) -> WorkloadReport? {
-        guard quotaBytes > 0, periods.count == Self.growthPeriods else { return nil }
+    private func lastingGrowth(over span: Span, freeBytes: Int) -> WorkloadReport? {
+        guard quotaBytes > 0, periods.count >= span.periods else { return nil }
 
-        let rates = zip(periods, periods.dropFirst())
-            .map { Double($0.grownBytes + $1.grownBytes) / ($0.days + $1.days) }.sorted()
+        let judged = Array(periods.suffix(span.periods))
+        let rates = (span.window...span.periods).map { Self.growthPerDay(in: judged[$0 - span.window..<$0]) }.sorted()
         let fillsStore = rates[0] * Limits.growthDays > Double(max(0, freeBytes))
         guard fillsStore else { return nil }
 
         var report = WorkloadReport()
         report.bytesPerDay = Int(rates[rates.count / 2])
-        guard let prefix = fastestGrowingPrefix() else { return report }
+        guard let prefix = Self.fastestGrowingPrefix(in: judged) else { return report }
 
         // Either new objects pile up, or an existing object grows.
-        let states = periods.compactMap { $0.resources[prefix] }
+        let states = judged.compactMap { $0.resources[prefix] }
         let newest = states.compactMap(\.newest).last
         report.resource = KeyText.encode(prefix)
         report.objects = states.last?.objects ?? 0
@@ -125,7 +133,13 @@ package struct WorkloadMeter: Sendable {
         return report
     }
 
-    private func fastestGrowingPrefix() -> Bytes? {
+    private static func growthPerDay(in periods: ArraySlice<WritePeriod>) -> Double {
+        let grownBytes: Int = periods.reduce(0) { $0 + $1.grownBytes }
+        let days: Double = periods.reduce(0) { $0 + $1.days }
+        return Double(grownBytes) / days
+    }
+
+    private static func fastestGrowingPrefix(in periods: [WritePeriod]) -> Bytes? {
         var sizes: [Bytes: (first: Int, last: Int)] = [:]
         for period in periods {
             // The size under the empty prefix is that of the whole store.

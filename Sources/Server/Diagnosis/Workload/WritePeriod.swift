@@ -4,6 +4,7 @@ import MartletPrimitives
 struct WritePeriod: Sendable {
     /// When a table has more rows than this, it forgets the half that was written least.
     private static let rowsMax = 256
+    private static let closedResourcesMax = 32
     private static let grouping = KeyGrouping.resources(root: "/registry/")
 
     struct Resource: Sendable {
@@ -33,7 +34,7 @@ struct WritePeriod: Sendable {
         Self.trim(&diskBytesByKey) { $0 }
     }
 
-    /// Ends the period, and keeps only the busiest object of each resource.
+    /// Ends the period, and keeps only the busiest resources, each with its busiest object.
     mutating func close(days: Double, grownBytes: Int, in store: some MeteredStore) {
         self.days = days
         self.grownBytes = grownBytes
@@ -42,6 +43,9 @@ struct WritePeriod: Sendable {
             resources[Self.prefix(of: key)]?.busiest = (key, diskBytes)
         }
         diskBytesByKey = [:]
+
+        let busiest = Self.ascending(resources, by: \.diskBytes).suffix(Self.closedResourcesMax)
+        resources = Dictionary(uniqueKeysWithValues: busiest.map { ($0.key, $0.value) })
 
         for prefix in Array(resources.keys) {
             let size = store.size(under: prefix)
