@@ -59,6 +59,19 @@ class Changes(Plane):
         self.assertEqual(change["key"], WEB)
         self.assertNotIn("manager", change)
 
+    def test_only_its_controller_changes_an_object_routinely(self) -> None:
+        managers = [{1: "operator", 4: {1: 1}}, {1: "operator", 4: {1: 2}}, {1: "k9s", 4: {1: 3}}]
+        for kind in ["ConfigMap", "Secret"]:
+            for value, manager in enumerate([*managers, managers[-1]]):
+                fields = {1: {13: {6: 1}, 17: manager}, 2: {1: "a", 2: str(value)}}
+                self.store.put(f"/registry/{kind.lower()}s/shop/owned", stored("v1", kind, fields))
+        for taints in [["node.kubernetes.io/not-ready"], [], ["gpu"]]:
+            self.store.put("/registry/minions/one", stored("v1", "Node", {2: {5: [{1: key} for key in taints]}}))
+
+        for kind, listed in [("cm", [None, "k9s"]), ("secret", [None, "k9s", "operator"]), ("node", [None, None])]:
+            self.assertEqual([change.get("manager") for change in self.changes(kind)["changes"]], listed)
+        self.assertIn("Check the name", self.ctl("changes cm onwed"))
+
     def test_a_time_chooses_versions_without_a_server(self) -> None:
         self.widget("bolt", 1)
         self.store.put(WEB, deployment("web", 1))

@@ -118,7 +118,8 @@ class Objects(Plane):
             self.assertEqual({file.stem for file in (files / "shop" / resource).iterdir()}, names)
         self.assertEqual((files / "shop/services/web.yaml").read_text().count("nodePort"), 1)
 
-        self.sh(f"martletctl resource export {self.folder}/all")
+        said = self.sh(f"martletctl resource export {self.folder}/all")
+        self.assertIn("are stored as apiextensions.k8s.io/v1beta1", said)
         stored_as_beta = self.folder / "all/_cluster/volumeattributesclasses.storage.k8s.io"
 
         other = Plane()

@@ -152,6 +152,10 @@ package struct Exporter {
         if let remark = resolver.remark(on: kind, apiVersion: type.apiVersion), remark.isRefusal {
             return "apply will refuse the \(resource.fullName): \(remark.field): \(remark.message)"
         }
+        if hasProtobuf, kind.source == .builtIn, type.apiVersion.contains("beta") {
+            return "the \(resource.fullName) are stored as \(type.apiVersion), which another cluster may not serve. "
+                + "If kubectl refuses them, install them from their original manifests"
+        }
         guard !kind.isKnown, kind.resource != resource else { return nil }
 
         let spelling = resource.fullName + (resource.isNamespaced ? "" : ":cluster")

@@ -51,6 +51,12 @@ package struct ObjectContent {
         metadata["annotations"] = .object(annotations)
         fields["metadata"] = .object(metadata)
         fields["status"] = .none
+
+        // These taints mirror a Node's conditions.
+        guard decoded.object.kind == "Node", let taints = fields["spec"]?["taints"]?.array else { return }
+        let chosen = taints.filter { $0["key"]?.string?.hasPrefix("node.kubernetes.io/") != true }
+        fields["spec"]?["taints"] = .array(chosen)
+        if chosen.isEmpty { fields["spec"]?["taints"] = .none }
     }
 
     /// Equal for equal contents, within one process.

@@ -2,12 +2,12 @@ import MartletBackups
 import MartletPrimitives
 import RemoteStore
 
-/// Compares each version of an object with the one before. It has no I/O.
+/// Compares each version of an object with the one before.
 ///
-/// Its memory holds the chosen objects that exist at one moment, and does not grow with the length of the history.
+/// It keeps only the objects that exist at one moment, and most of their values in a `RecordSpool`.
 struct ChangeReader: HistoryReader {
     private struct Version {
-        let record: KeyRecord
+        let entry: RecordSpool.Entry
         /// The fingerprint of the content, once it has been needed.
         var fingerprint: Int?
     }
@@ -23,13 +23,16 @@ struct ChangeReader: HistoryReader {
     private(set) var earlyRevision: Int64 = 0
     /// The UIDs of the namespace `kube-system` in all parts. Several UIDs mean several clusters.
     private(set) var clusterUIDs: Set<String> = []
+    /// True if any object has matched the query, whether or not it changed.
+    private(set) var hasObjects = false
 
     private let registry: Registry
     private let systemNamespaceKey: Bytes
+    private let spool = RecordSpool()
     private var current: [Bytes: Version] = [:]
     /// The objects at the start of this part, and at the start of the next newer one.
-    private var initial: [Bytes: KeyRecord] = [:]
-    private var newerInitial: [Bytes: KeyRecord] = [:]
+    private var initial: [Bytes: RecordSpool.Entry] = [:]
+    private var newerInitial: [Bytes: RecordSpool.Entry] = [:]
 
     init(_ query: ChangeQuery, in registry: Registry) {
         self.query = query
@@ -60,6 +63,7 @@ struct ChangeReader: HistoryReader {
         guard record.key.array.starts(with: prefixes[0].array), let location = registry.location(of: record.key),
             query.includes(location)
         else { return }
+        hasObjects = true
 
         let isWanted = record.isChange && !(record.seconds.map(isEarly) ?? (record.revision <= earlyRevision))
         if !query.includesRoutine, let routine = location.routine {
@@ -68,11 +72,15 @@ struct ChangeReader: HistoryReader {
         }
         if isWanted { return addChange(record, at: location, after: nil) }
 
-        var kept = record
-        // Most objects are the same in both parts, and then share their memory.
-        if let newer = newerInitial[record.key], newer.revision == record.revision { kept = newer }
-        if !record.isChange { initial[record.key] = kept }
-        current[record.key] = kept.value.map { _ in Version(record: kept) }
+        current[record.key] = nil
+        guard record.value != nil else { return }
+
+        // Most objects are the same in both parts, and then share their entry.
+        var shared = newerInitial[record.key]
+        if shared?.revision != record.revision { shared = nil }
+        let entry = shared ?? RecordSpool.Entry(record, in: spool)
+        if !record.isChange { initial[record.key] = entry }
+        current[record.key] = Version(entry: entry)
     }
 
     mutating func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int?) {
@@ -93,7 +101,7 @@ struct ChangeReader: HistoryReader {
 
     func needsOlderPart(isAdjacent: Bool, before seconds: Int) -> Bool { !isEarly(seconds) }
     func choice() -> SourceChoice? { nil }
-    func failure(source: String, advice: String) -> UndeleteError? { nil }
+    func failure(source: String, advice: String) -> UndeleteError? { spool.failure }
 
     private func isEarly(_ seconds: Int) -> Bool { isKnown(seconds, toBeBefore: query.sinceSeconds) }
 
@@ -102,7 +110,7 @@ struct ChangeReader: HistoryReader {
         gaps.append(gap)
 
         for key in Set(current.keys).union(newerInitial.keys).sorted() {
-            let old = current[key]?.record
+            let old = current[key]?.entry
             let new = newerInitial[key]
             guard old?.revision != new?.revision, let location = registry.location(of: key) else { continue }
 
@@ -111,37 +119,38 @@ struct ChangeReader: HistoryReader {
                 let deletion = KeyRecord(key: key, value: nil, revision: latest, createRevision: 0)
                 addChange(deletion, at: location, after: gap.lowerBound - 1)
             }
-            if let new { addChange(new, at: location, after: gap.lowerBound - 1) }
+            if let new { addChange(new.load(), at: location, after: gap.lowerBound - 1) }
         }
     }
 
     /// - Parameter lastKnown: The revision before the gap in which the change was made; nil outside of a gap.
     private mutating func addChange(_ record: KeyRecord, at location: ObjectLocation, after lastKnown: Int64?) {
-        let old = current.removeValue(forKey: record.key)
+        let known = current.removeValue(forKey: record.key)
+        let old = known?.entry.load()
         var change = ListedChange(
             key: record.key, location: location, revision: record.revision, action: .deleted, seconds: record.seconds,
             isInGap: lastKnown != nil, undoRevision: lastKnown ?? record.revision - 1)
         if query.keepsValues {
-            change.old = old?.record.value
+            change.old = old?.value
             change.new = record.value
         }
 
         if record.value == nil {
-            if let old { change.describeDeletion(of: StoredObject(old.record, in: registry)) }
+            if let old { change.describeDeletion(of: StoredObject(old, in: registry)) }
         } else if let old {
             let content = record.content
             let fingerprint = content?.fingerprint
-            current[record.key] = Version(record: record, fingerprint: fingerprint)
+            current[record.key] = Version(entry: RecordSpool.Entry(record, in: spool), fingerprint: fingerprint)
             change.action = .modified
 
-            if fingerprint != nil, fingerprint == (old.fingerprint ?? old.record.content?.fingerprint) {
+            if fingerprint != nil, fingerprint == (known?.fingerprint ?? old.content?.fingerprint) {
                 change.routine = .status
-                if query.includesRoutine { change.noteWriter(of: record, after: old.record) }
+                if query.includesRoutine { change.noteWriter(of: record, after: old) }
             } else {
-                change.describeModification(from: old.record, to: record, content, in: registry)
+                change.describeModification(from: old, to: record, content, in: registry)
             }
         } else {
-            current[record.key] = Version(record: record)
+            current[record.key] = Version(entry: RecordSpool.Entry(record, in: spool))
             change.describeCreation(record, in: registry)
         }
 

@@ -11,7 +11,7 @@ extension ListedChange {
         seconds = record.seconds
 
         // A kubelet registers its Node, but somebody has added that machine.
-        if location.builtInName != "nodes" { judgeWrite(of: StoredObject(record, in: registry)) }
+        if location.builtInName != "nodes" { judgeWrite(of: StoredObject(record, in: registry), after: nil) }
     }
 
     mutating func describeModification(
@@ -36,7 +36,7 @@ extension ListedChange {
         } else if object.isTerminating, fields.allSatisfy({ $0.hasSuffix(".finalizers") }) {
             routine = .derived
         } else {
-            judgeWrite(of: object)
+            judgeWrite(of: object, after: old)
         }
     }
 
@@ -59,14 +59,29 @@ extension ListedChange {
         if !isInGap { seconds = seconds ?? Int(writer.seconds) }
     }
 
-    private mutating func judgeWrite(of object: StoredObject) {
+    private mutating func judgeWrite(of object: StoredObject, after old: KeyRecord?) {
         let isByUser = manager.map { $0.hasPrefix("kubectl") || $0 == "helm" } ?? false
         guard !isByUser else { return }
 
         // In a gap, the last writer need not be the only one.
         let isByKubernetes = !isInGap && manager.map(FieldManager.isKubernetes) == true
         let isGenerated = action == .created && isDisposable(object)
-        if isByKubernetes || isGenerated || object.relations?.hasController == true { routine = .derived }
+        if isByKubernetes || isGenerated || isByController(object, after: old) { routine = .derived }
+    }
+
+    /// People also edit objects that have a controller, with any tool.
+    private func isByController(_ object: StoredObject, after old: KeyRecord?) -> Bool {
+        let hasController = object.relations?.hasController == true
+        guard let old else { return hasController }
+
+        switch location.builtInName {
+        // Their controllers often only remove fields, which records no manager.
+        case "pods", "replicasets", "endpointslices": return hasController
+        case "endpoints": return FieldManager.all(in: old.bytes).contains { FieldManager.isKubernetes($0.name) }
+        // A new password or volume matters, even if an operator chose it.
+        case "secrets", "persistentvolumeclaims": return false
+        default: return hasController && FieldManager.all(in: old.bytes).contains { $0.name == manager }
+        }
     }
 
     private func isDisposable(_ object: StoredObject) -> Bool {

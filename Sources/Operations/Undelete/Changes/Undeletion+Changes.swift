@@ -4,6 +4,8 @@ import MartletPrimitives
 package struct ChangeReport {
     package let list: ChangeList
     package let sinceSeconds: Int?
+    /// False if no object has matched the query at any revision that was read.
+    package let hasObjects: Bool
     /// The revisions whose states were read.
     package let revisions: ClosedRange<Int64>
     /// The revisions of which only the net changes are known.
@@ -17,6 +19,7 @@ package struct ChangeReport {
         list = reader.list
         sinceSeconds = reader.query.sinceSeconds
         revisions = (reader.parts.last?.lowerBound ?? 1)...(reader.parts.first?.upperBound ?? 1)
+        hasObjects = reader.hasObjects
         gaps = reader.gaps
         reachesBack = revisions.lowerBound <= max(1, reader.earlyRevision)
         self.sources = sources

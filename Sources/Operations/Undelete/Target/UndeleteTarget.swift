@@ -14,7 +14,7 @@ package struct UndeleteTarget {
     }
 
     private static let pageKeys: Int64 = 5000
-    /// The first page of a range, and each read of single keys, has this many values.
+    /// Each read of single keys has this many values, and the first page of a range a quarter of that.
     private static let pageValues: Int64 = 64
 
     let client: EtcdClient
@@ -52,7 +52,7 @@ package struct UndeleteTarget {
         request.rangeEnd = Data(KeyRange.prefixEnd(prefix.array))
         request.revision = revision
         request.keysOnly = keysOnly
-        request.limit = keysOnly ? Self.pageKeys : Self.pageValues
+        request.limit = keysOnly ? Self.pageKeys : Self.pageValues / 4
 
         while true {
             let page = try await client.range(request)
@@ -66,6 +66,7 @@ package struct UndeleteTarget {
             // time.
             let bytes = page.kvs.reduce(0) { $0 + $1.value.count }
             if !keysOnly, bytes < 2 << 20 { request.limit = min(2 * request.limit, Self.pageKeys / 5) }
+            if bytes > 8 << 20 { request.limit = Self.pageValues / 4 }
         }
     }
 

@@ -73,8 +73,9 @@ struct ChangesCommand: AsyncParsableCommand {
             }
 
             let report = try await search(query, relativeTime: time?.text, undeletion, progress)
-            if report.list.changes.isEmpty, report.list.hiddenCounts.isEmpty {
+            if !report.hasObjects {
                 try await undeletion.refuseOtherPrefix(store)
+                Output.error("Warning: no known revision has such an object. Check the name and the namespace.")
             }
 
             let printer = ChangesPrinter(
