@@ -114,7 +114,7 @@ package struct IdentityTurn: Sendable {
         switch event {
         case .round(let linked, let former, let lastIndex):
             run.lastRoundAt = now
-            dropLoggedAddresses(applied: applied.index, lastIndex: lastIndex)
+            dropLoggedAddresses(applied: applied, lastIndex: lastIndex)
             meetAll(linked: linked, former: former, as: own)
         case .caller(let caller, let urls, let expected): callBack(caller, at: urls, expected: expected, as: own)
         case .introduction(let other, let contact, let address): greet(other, contact, from: address, as: own)
@@ -135,10 +135,12 @@ package struct IdentityTurn: Sendable {
 
     /// Returns to the applied addresses once the log is applied. A leader may have replaced a logged move, and no
     /// membership change announces that.
-    private mutating func dropLoggedAddresses(applied: LogIndex, lastIndex: LogIndex) {
-        guard let logged = run.options.logged, applied >= min(logged.index, lastIndex) else { return }
+    private mutating func dropLoggedAddresses(applied: MemberIntroduction, lastIndex: LogIndex) {
+        guard let logged = run.options.logged, applied.index >= min(logged.index, lastIndex) else { return }
         run.options.logged = nil
-        actions.append(.updateAddresses(listed: []))
+
+        // A needless update would drop the URLs that peers have listed.
+        if logged.differ(from: applied.cluster) { actions.append(.updateAddresses(listed: [])) }
     }
 
     // MARK: Checks

@@ -16,6 +16,10 @@ struct LoggedAddresses: Sendable {
         index = disk.storedIndex
     }
 
+    func differ(from applied: Membership) -> Bool {
+        cluster.members.contains { applied.peerURLs(of: $0.id) != $0.peerURLs }
+    }
+
     /// Adds the moves that the member has not applied yet.
     func update(_ own: inout MemberIntroduction) {
         guard own.index < index else { return }
