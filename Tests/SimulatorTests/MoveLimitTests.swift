@@ -106,7 +106,11 @@ import Testing
         // The peer has moved too, so the old machine cannot ask it.
         peer.peerURLs = ["http://elsewhere:2380"]
         peer.guessedURLs = old.peerURLs
-        try cluster.launch([old, peer])
+
+        // After its first minute, the old machine's next round is 20 seconds away.
+        try cluster.bringBack(old)
+        try cluster.pass(seconds: 67)
+        try cluster.launch([peer])
         #expect(cluster.hasLeader(without: revision) == !hasFloor)
     }
 
