@@ -38,10 +38,11 @@ package struct DirectoryCheck {
     }
 
     package func run(_ progress: Progress) throws -> Verdict {
-        try DirectoryOwner(of: data).act { try examineFiles(progress) }
+        let owner = DirectoryOwner(of: data)
+        return try owner.act { try examineFiles(progress, isForOwner: owner.isOtherUser) }
     }
 
-    private func examineFiles(_ progress: Progress) throws -> Verdict {
+    private func examineFiles(_ progress: Progress, isForOwner: Bool) throws -> Verdict {
         switch try data.content() {
         case .nothing: throw CommandError.failure("\(directory) is not a data directory of Martlet")
         case .etcd: return try examineEtcd(progress)
@@ -50,14 +51,16 @@ package struct DirectoryCheck {
         guard try files.exists(storePath) else { return damagedStore("\(storePath) is missing") }
 
         let isLockNew = try !files.exists(data.layout.lock)
-        let lock: any FileLock
-        do { lock = try data.lock() } catch {
+        let lock: AnyObject
+        do {
+            lock = try lockDirectory(isForOwner: isForOwner)
+        } catch {
             guard error.errno == EWOULDBLOCK else { throw error }
             throw CommandError.failure("a member runs on \(directory): examine it with --endpoints")
         }
         defer {
             if isLockNew { try? files.remove(data.layout.lock) }
-            lock.release()
+            withExtendedLifetime(lock) {}
         }
 
         do {
@@ -73,6 +76,16 @@ package struct DirectoryCheck {
         } catch let error as StoreError {
             guard case .corrupted(let revision, let detail, _, _) = error else { throw error }
             return damagedStore((revision.map { "revision \($0.main): " } ?? "") + detail)
+        }
+    }
+
+    /// Keeps a member out while the result lives. The owner of a write-protected copy cannot open its lock file.
+    private func lockDirectory(isForOwner: Bool) throws(IOError) -> AnyObject {
+        do {
+            return try data.lock()
+        } catch {
+            guard isForOwner, error.errno == EACCES else { throw error }
+            return try AdvisoryLock(parentDirectory(of: storePath), isShared: true)
         }
     }
 

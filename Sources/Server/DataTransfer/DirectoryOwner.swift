@@ -8,8 +8,8 @@ import MartletSystemIO
 /// The service's user can put symlinks into its directory, and must not choose what root overwrites. So a command acts
 /// as that user there: the kernel checks every path, and new files belong to the service.
 ///
-/// Root keeps its access only where the user's would not do: if root owns a part of the member's files, or if the user
-/// cannot get to the directory. A symlink of the user to somebody else's file ends the first exception.
+/// Root keeps its access only where the user's would not do: if the user owns only a part of the directory, or cannot
+/// get to it. A symlink of the user to somebody else's file ends the first exception.
 package struct DirectoryOwner: Sendable {
     /// Nil if the thread keeps its own access.
     private var account: FileAccount?
@@ -30,7 +30,7 @@ package struct DirectoryOwner: Sendable {
         for root in roots { survey.visit(root, in: AT_FDCWD, path: root) }
 
         var account = FileAccount(user: owner.st_uid, group: owner.st_gid)
-        if survey.hasFileOfRoot, !survey.hasForeignLink {
+        if survey.needsRoot, !survey.hasForeignLink {
             // Such a member runs as root, as in a container on a user's directory.
             if member.st_uid == 0, status(of: layout.store)?.st_uid == 0 { return }
             account.privilege = .everything
@@ -76,7 +76,7 @@ private struct OwnershipSurvey {
     private static let depthMax = 2
 
     let user: uid_t
-    var hasFileOfRoot = false
+    var needsRoot = false
     var hasForeignLink = false
 
     mutating func visit(_ name: String, in parent: Int32, path: String, depth: Int = 0) {
@@ -88,7 +88,7 @@ private struct OwnershipSurvey {
 
         guard depth == 0 || Self.directoryNames.contains(name) else {
             let isMemberFile: Bool = Self.fileNames.contains(name) || name.hasSuffix(".wal")
-            if isMemberFile, !isLink, entry.st_uid == 0 { hasFileOfRoot = true }
+            if isMemberFile, !isLink, entry.st_uid == 0 { needsRoot = true }
             return
         }
 
@@ -97,7 +97,11 @@ private struct OwnershipSurvey {
         guard depth <= Self.depthMax, case let directory = openat(parent, name, flags), directory >= 0 else { return }
         defer { close(directory) }
 
-        if fstat(directory, &entry) == 0, entry.st_uid == 0 { hasFileOfRoot = true }
+        guard fstat(directory, &entry) == 0 else { return }
+
+        // An administrator's own directory may hold a copy of the service's files.
+        let isOfThirdUser: Bool = depth == 0 && entry.st_uid != user
+        if entry.st_uid == 0 || isOfThirdUser { needsRoot = true }
         for child in (try? SystemFileSystem().list(path)) ?? [] {
             visit(child, in: directory, path: "\(path)/\(child)", depth: depth + 1)
         }

@@ -42,6 +42,7 @@ extension ClusterTests {
                 ("mv copy/member ssd; ln -s $PWD/ssd copy/member; chown -h 4321 copy/member", "4321"),
                 ("mv copy secret; ln -s secret/copy copy", "4321"),
                 ("chown 0 copy", "4321"),
+                ("chown 1000 copy; chmod 700 copy", "4321"),
                 ("chown -hR 0 copy/*", "0"),
             ]
 
@@ -53,6 +54,8 @@ extension ClusterTests {
 
                 #expect(try await shell("find copy/lock copy/member/ ! -uid \(owner)") == "", "\(setUp)")
             }
+
+            #expect(try await shell("chmod -R a-w data; martletctl doctor --data-dir data || :").contains("revision"))
         }
 
         /// Runs commands in the host's directory, and returns their output. All of them must succeed.

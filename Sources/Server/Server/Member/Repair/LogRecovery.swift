@@ -105,7 +105,7 @@ struct LogRecovery {
 
             let freeBytes = try SystemFileSystem().freeBytes(configuration.directory.log)
             if freeBytes < LostLog.roomBytesMin { try configuration.lostLog.removeOldLog() }
-            logger.warning("recovered: this member votes again; check this machine's disk")
+            logger.warning("recovered: this member votes again; check this machine's disk, unless it was an old copy")
         } catch { logger.error("recovered, but the next start will recover again", metadata: ["error": "\(error)"]) }
     }
 }
