@@ -346,6 +346,10 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             usesLeases = true
             transfers = true
             jumps = false
+        // A heartbeat must overtake the move.
+        case .fenceMove:
+            network.reorders = true
+            network.delayNanosecondsMax = 100_000_000
         case .doubleProposal: network.duplicateOneIn = 5
         case .forgetForwarded: linkNanosecondsMax = 1_000_000_000
         // The followers must apply a revocation before the leader's disk has it.
