@@ -50,6 +50,15 @@ cases:
           - {type: DELETE, prev_kv: {value: old}}
           - {type: PUT, kv: {value: new, create_revision: $second, mod_revision: $second}}
 
+  - name: recreated-object-in-the-past
+    doc: A later page and a get of an older revision have an object that was deleted and created again since [client, List with continue]
+    steps:
+      - {put: {pods/a: old, pods/b: old}, save: {rev: header.revision}}
+      - delete: pods/b
+      - put: {pods/b: new}
+      - {call: KV/Range, request: {key: "pods/a\0", range_end: {$prefixEnd: pods/}, limit: 1, revision: $rev}, response: {kvs: [{key: pods/b, value: old}], count: 1}}
+      - {call: KV/Range, request: {key: pods/b, limit: 1, revision: $rev}, response: {kvs: [{value: old}]}}
+
   - name: watches-share-a-stream
     doc: Watches on one stream get their own events, also after another one is cancelled [kine commit c1da9bf; k8s-dqlite#264]
     steps:

@@ -82,7 +82,10 @@ package final class MessageStream: Sendable {
     private func record(_ item: Item?) {
         let request = state.withLock { $0.firstRequest } ?? []
         let pending = state.withLock { $0.pendingEntry.take() }
-        let text: Transcript.Text = { [method] in method.describe(request: request) }
+        let text: Transcript.Text = { [method] in
+            if pending != nil { return method.describe(request: request) }
+            return method.describe(request: request) + " (sent earlier)"
+        }
 
         switch item {
         case nil: Transcript.current?.record(text, replacing: pending)

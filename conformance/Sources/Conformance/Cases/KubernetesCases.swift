@@ -17,6 +17,10 @@ enum KubernetesCases {
             doc: "A watch without events reports the store's revision on request, so that its cache can serve a "
                 + "consistent list [kine commits c40fead and 0dc5b17]", body: idleProgress),
         Case(
+            "kubernetes", "long-replay",
+            doc: "A watch that resumes thousands of revisions behind gets all of them [kubernetes, watcher.go]",
+            timeout: .seconds(360), body: longReplay),
+        Case(
             "kubernetes", "event-expires",
             doc: "A key with a lease is deleted after its TTL, and a watch gets the delete with the old value "
                 + "[kubernetes, lease_manager.go]", body: expiry),
@@ -44,6 +48,36 @@ enum KubernetesCases {
             reported = try await watch.next(within: .zero)?.header.revision ?? reported
         }
         try context.expectEqual(reported, wanted, "the revision of the progress response")
+    }
+
+    private static let longReplay: @Sendable (CaseContext) async throws -> Void = { context in
+        let start = try await context.put("nodes/a") + 1
+        let written = Collected<Int64>()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for node in 0..<30 {
+                group.addTask {
+                    let key = context.key("leases/\(node)")
+                    var revision: Int64 = 0
+                    for number in 0..<70 {
+                        let response = try await context.write(.put(key, "\(number)"), key, ifAt: revision)
+                        try context.expect(response.succeeded, "a failure without a conflict")
+                        revision = response.header.revision
+                        written.append(revision)
+                    }
+                }
+            }
+            try await group.waitForAll()
+        }
+
+        let watch = try await context.watch("leases/", from: start)
+        written.append(try await context.put("leases/live"))
+
+        var due = written.all.sorted()[...]
+        while !due.isEmpty {
+            for event in try await watch.nextResponse().events {
+                try context.expectEqual(event.kv.modRevision, due.popFirst(), "the revision of the next event")
+            }
+        }
     }
 
     private static let expiry: @Sendable (CaseContext) async throws -> Void = { context in

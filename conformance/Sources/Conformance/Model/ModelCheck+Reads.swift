@@ -68,7 +68,7 @@ extension ModelCheck {
                 .rows,
                 "row \(equalCount + 1) at revision \(revision): expected \(wanted?.description ?? "none"), "
                     + "got \(got?.description ?? "none")",
-                [model.lastChange(of: key, at: revision)?.cause, lastCompaction(before: read.span.end), read])
+                evidence(about: key, at: revision, read))
         }
         if query.form == .get { return }
 
@@ -78,5 +78,19 @@ extension ModelCheck {
         if page.hasMore != hasMore || isCountWrong {
             report(.counts, "a page at revision \(revision): expected count \(all.count) and more \(hasMore)", [read])
         }
+    }
+
+    /// The change that the read had to see, the key's next changes, and a compaction that has covered the first.
+    private func evidence(about key: String, at revision: Int64, _ read: History.Read) -> [(any Evidence)?] {
+        let last = model.lastChange(of: key, at: revision)
+        var evidence: [(any Evidence)?] = [last?.cause, read]
+
+        for next in model.changes(of: key, after: revision).prefix(2) where next.cause.span.start < read.span.end {
+            evidence.append(next.cause)
+        }
+        if let last, mayBeCompacted(last.revision - 1, at: read.span.end) {
+            evidence.append(lastCompaction(before: read.span.end))
+        }
+        return evidence
     }
 }

@@ -36,6 +36,10 @@ struct StoreModel {
         position(of: key, at: revision).map { changes[$0] }
     }
 
+    func changes(of key: String, after revision: Int64) -> [Change] {
+        (positions[key] ?? []).map { changes[$0] }.filter { $0.revision > revision }
+    }
+
     func rows(_ keys: History.Keys, at revision: Int64) -> [History.Row] {
         sortedKeys.dropFirst(sortedKeys.leadingCount { $0 < keys.first })
             .prefix(while: keys.contains)

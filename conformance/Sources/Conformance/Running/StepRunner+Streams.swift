@@ -63,12 +63,14 @@ extension StepRunner {
                     method)
             }
             events += response["events"]?.list ?? []
-        }
 
-        let response = Value.map([.init(name: "events", value: .list(events))])
-        try check(.map([.init(name: "events", value: .list(expected))]), response, method)
-        try await save(step, response)
+            // A lost event shows as a wrong one now, and not only as a timeout at the end.
+            try check(Self.response(with: Array(expected.prefix(events.count))), Self.response(with: events), method)
+        }
+        try await save(step, Self.response(with: events))
     }
+
+    private static func response(with events: [Value]) -> Value { .map([.init(name: "events", value: .list(events))]) }
 
     func silence(_ step: Step) async throws {
         let (method, stream) = try stream(step)

@@ -45,8 +45,8 @@ struct RequestMix {
             await change(key, deletesOneIn: 3)
         case 50..<90: await change(podKey(), deletesOneIn: 6)
         case 90..<110: await changeEvent()
-        case 110..<135: await refresh(podKey())
-        case 135..<145: await client.read(.init(form: .get, keys: .only(podKey()), revision: pastRevision()))
+        case 110..<125: await refresh(podKey())
+        case 125..<145: await client.read(.init(form: .get, keys: .only(anyKey()), revision: pastRevision()))
         case 145..<160: await client.read(.init(form: pick([.count, .keys]), keys: .under(pick(Self.busyPrefixes))))
         case 160..<199: try await list(pick(Self.busyPrefixes), limits: [0, 1, 2, 5, 10, 500])
         default: try await list("configmaps/", limits: [0, 100, 500, 1000, 10_000])
@@ -59,7 +59,7 @@ struct RequestMix {
         var watches: [(keys: History.Keys, start: Int64)] = []
         for _ in 0..<random.next(in: 1..<4) {
             var keys = History.Keys.under(pick(Self.busyPrefixes))
-            if !isCache, random.chance(oneIn: 3) { keys = .only(pick([contendedKey(), podKey()])) }
+            if !isCache, random.chance(oneIn: 3) { keys = .only(anyKey()) }
             watches.append((keys, pastRevision() + 1))
         }
 
@@ -133,6 +133,8 @@ struct RequestMix {
         writeCount += 1
         return Self.value("v\(client.number).\(writeCount)", bytes: bytes)
     }
+
+    private mutating func anyKey() -> String { pick([contendedKey(), podKey()]) }
 
     private mutating func contendedKey() -> String { "leases/kube-system/" + pick(["scheduler", "controllers"]) }
 

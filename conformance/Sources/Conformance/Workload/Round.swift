@@ -7,8 +7,6 @@ struct Round: Sendable {
     typealias Restart = @Sendable () async throws -> Void
 
     private static let resources = ["configmaps/", "events/", "leases/", "pods/", "secrets/"]
-    /// On a slow store, the mix goes on until this many writes have succeeded.
-    private static let writesMin = 200
     /// All clients begin their operations at multiples of this time, so that their requests overlap.
     private static let beat = Duration.milliseconds(15)
 
@@ -19,6 +17,9 @@ struct Round: Sendable {
     private let restart: Restart?
     private let writers: [RecordingClient]
     private let watchers: [RecordingClient]
+
+    /// On a slow store, the mix goes on until this many writes have succeeded.
+    private var writesMin: Int { max(200, Int(duration / .milliseconds(25))) }
 
     init(_ context: CaseContext, seed: UInt64, duration: Duration, restart: Restart?) {
         let recorder = Recorder(prefix: context.prefix + "\(seed)/")
@@ -100,7 +101,7 @@ struct Round: Sendable {
             let outageCount = recorder.with { $0.outageCount }
             if part > 0 { try await restartStore() }
 
-            let goal = recorder.with { $0.revisions.count } + Self.writesMin / 3
+            let goal = recorder.with { $0.revisions.count } + writesMin / 3
             let end = recorder.now + duration / 3
             while recorder.now < end || recorder.with({ $0.revisions.count }) < goal {
                 try await Task.sleep(for: .milliseconds(47))
