@@ -19,7 +19,7 @@ struct MartletSimulate: ParsableCommand {
     @Option(help: "Run the seeds A..B, or with A.. all seeds from A on.") var seeds: String?
     @Option(help: "Events of the safety phase.") var steps = 12_000
     @Option(help: "Members at the start, 1 to 5. By default the seed decides.") var members: Int?
-    @Flag(help: "End each run with a move to other machines.") var moves = false
+    @Flag(help: "End each run with a move to other machines, and skip the backups.") var moves = false
     @Flag(help: "Print every event.") var trace = false
     @Option(help: "Plant this bug, which a checker must find.") var bug: String?
     @Flag(help: "Simulate only the backups. Otherwise each seed runs a cluster, and then the backups.")
@@ -36,6 +36,7 @@ struct MartletSimulate: ParsableCommand {
         }
         if seed != nil, seeds != nil { throw ValidationError("--seed or --seeds, not both") }
         if let seeds, Self.range(seeds) == nil { throw ValidationError("--seeds takes A..B or A..") }
+        if moves, backups || bug != nil { throw ValidationError("--moves excludes --backups and --bug") }
         if steps < 1 { throw ValidationError("--steps must be positive") }
         if !(1...32).contains(jobs) { throw ValidationError("--jobs takes 1 to 32") }
     }
@@ -59,7 +60,7 @@ struct MartletSimulate: ParsableCommand {
             return
         }
 
-        let backups = BackupSeeds(isAlone: backups, bug: bug)
+        let backups = BackupSeeds(isAlone: backups, isSkipped: moves, bug: bug)
         let hasFailed: Bool
         if let seeds, let range = Self.range(seeds) {
             hasFailed = runMany(range, backups)

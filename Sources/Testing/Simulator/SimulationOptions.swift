@@ -116,7 +116,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// All clients pause in every other period of two seconds, so that faults meet an idle cluster.
     var hasLulls = false
 
-    /// - Parameter moves: true to end the run with a move, in place of the last phase that the seed has drawn.
+    /// - Parameter moves: true to end the run with a move, in place of the later phases that the seed has drawn.
     package init(seed: UInt64, members: Int? = nil, steps: Int = 12_000, bug: PlantedBug? = nil, moves: Bool = false) {
         self.seed = seed
         self.bug = bug
@@ -145,6 +145,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     private mutating func endWithMove(_ random: inout PRNG) {
         mishap = if random.chance(oneIn: 4) { .quietMove } else { .oldMachine }
         memberCount = max(memberCount, 2)
+        leaderFailure = nil
+        slowSyncNanoseconds = nil
         restoresDisks = false
         quotaBytes = -1
         flipsRecordBits = false
