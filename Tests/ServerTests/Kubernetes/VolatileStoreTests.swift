@@ -213,7 +213,15 @@ extension ServerTests {
                 renewal.success[0].requestPut.value = value
                 for _ in 0..<100 { _ = try await pair.client.txn(renewal) }
                 try await Tool.succeed(["--endpoints", pair.socket, "lease", "grant", "600"])
-                let revision = try await pair.client.put("/registry/leases/kube-node-lease/new", "held")
+                try await pair.client.put("/registry/leases/kube-node-lease/new", "held")
+
+                // A leak in the system's namespace leaves room for the API server's address.
+                let small = Data(count: 5000)
+                let leak = await failure {
+                    for number in 0..<30 { try await pair.client.put("/registry/leases/kube-system/\(number)", small) }
+                }
+                #expect(leak?.code == .resourceExhausted)
+                let revision = try await pair.client.put("/registry/masterleases/192.0.2.1", small)
 
                 let growth = await failure { try await pair.client.put(leaked + "0", Data(count: 200_000)) }
                 #expect(growth?.code == .resourceExhausted)

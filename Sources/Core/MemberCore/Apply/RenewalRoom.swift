@@ -10,18 +10,20 @@ package struct RenewalRoom {
     package enum Need: Comparable, Sendable {
         /// It replaces values by ones of about the same size.
         case history
-        /// It enlarges a value, or creates something without which a node or the API server cannot start.
+        /// It enlarges a value, or creates the address without which the API server cannot start.
         case reserve
+        /// It creates a Lease that may be a node's or the control plane's. Those namespaces can have leaks too.
+        case halfOfReserve
         case quota
     }
 
     private static let fullHistoryBytesMax = 1 << 20
     private static let smallHistoryBytesMax = 3 << 20
     private static let headroomBytesMin = 4 << 20
-    private static let vitalPrefixes = [
-        "/registry/masterleases/", "/registry/peerserverleases/", "/registry/leases/kube-node-lease/",
-        "/registry/leases/kube-system/",
-    ]
+    /// The cost of writing an ordinary Lease is below this.
+    private static let leaseBytesMax = 2048
+    private static let addressPrefixes = ["/registry/masterleases/", "/registry/peerserverleases/"]
+    private static let systemPrefixes = ["/registry/leases/kube-node-lease/", "/registry/leases/kube-system/"]
 
     private let store: Store
     private let quota: SpaceQuota
@@ -42,7 +44,8 @@ package struct RenewalRoom {
         let present = store.usage(key: request.key, end: UnsafeRawBufferPointer(start: nil, count: 0))
         if request.key.count + request.value.count <= present.rowBytes { return .history }
         if present.keys > 0 { return .reserve }
-        if Self.vitalPrefixes.contains(where: { request.key.starts(with: $0.utf8) }) { return .reserve }
+        if Self.addressPrefixes.contains(where: { request.key.starts(with: $0.utf8) }) { return .reserve }
+        if Self.systemPrefixes.contains(where: { request.key.starts(with: $0.utf8) }) { return .halfOfReserve }
         return .quota
     }
 
@@ -60,7 +63,10 @@ package struct RenewalRoom {
     package func admits(_ need: Need, growth: Int, isDiskFull: Bool) -> Bool {
         let numbers = store.numbers()
         // The file system has a few MiB left, and the store's file reuses the pages of the compacted history.
-        if isDiskFull { return need == .history && numbers.historyBytes + growth <= Self.smallHistoryBytesMax }
+        if isDiskFull {
+            let isSmall = need == .history || (need == .reserve && growth <= Self.leaseBytesMax)
+            return isSmall && numbers.historyBytes + growth <= Self.smallHistoryBytesMax
+        }
 
         let quotaBytes = Int(quota.bytes)
         let excessBytes = numbers.liveBytes + growth - quotaBytes
@@ -69,6 +75,7 @@ package struct RenewalRoom {
         switch need {
         case .history: return true
         case .reserve: return excessBytes - numbers.historyBytes <= quotaBytes / 16
+        case .halfOfReserve: return excessBytes - numbers.historyBytes <= quotaBytes / 32
         case .quota: return false
         }
     }
