@@ -36,12 +36,18 @@ items:
   kind: Job
   metadata: {name: import}
   spec: &job {template: {spec: {restartPolicy: Never, containers: [{name: import, image: import}]}}}
-- {apiVersion: batch/v1, kind: CronJob, metadata: {name: report}, spec: {schedule: 0 0 29 2 *, jobTemplate: {spec: *job}}}
+- apiVersion: batch/v1
+  kind: CronJob
+  metadata: {name: report}
+  spec: {schedule: 0 0 29 2 *, jobTemplate: {spec: *job}}
 - apiVersion: autoscaling/v2
   kind: HorizontalPodAutoscaler
   metadata: {name: db}
   spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: db}}
-- {apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: web}, spec: {minAvailable: 1, selector: *selector}}
+- apiVersion: policy/v1
+  kind: PodDisruptionBudget
+  metadata: {name: web}
+  spec: {minAvailable: 1, selector: *selector}
 - apiVersion: v1
   kind: PersistentVolume
   metadata: {name: data}
@@ -51,7 +57,10 @@ items:
   metadata: {name: data}
   spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 - {apiVersion: v1, kind: Node, metadata: {name: one}}
-- {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: open}, spec: {podSelector: {}, ingress: [{}]}}
+- apiVersion: networking.k8s.io/v1
+  kind: NetworkPolicy
+  metadata: {name: open}
+  spec: {podSelector: {}, ingress: [{}]}
 - {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: web}, spec: {controller: example.com/web}}
 - apiVersion: networking.k8s.io/v1
   kind: Ingress
@@ -62,14 +71,25 @@ items:
   kind: ClusterRole
   metadata: {name: web}
   rules: [{apiGroups: [""], resources: [pods], verbs: [get]}]
-- {apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: web}, roleRef: &role {kind: ClusterRole, name: web}}
+- apiVersion: rbac.authorization.k8s.io/v1
+  kind: RoleBinding
+  metadata: {name: web}
+  roleRef: &role {kind: ClusterRole, name: web}
 - {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: web}, roleRef: *role}
 - {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: small}, handler: small}
 - {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: slow}, provisioner: example.com/disk}
 - {apiVersion: storage.k8s.io/v1, kind: CSIDriver, metadata: {name: example.com}, spec: {}}
 - {apiVersion: storage.k8s.io/v1, kind: CSINode, metadata: {name: one}, spec: {drivers: []}}
-- {apiVersion: storage.k8s.io/v1, kind: CSIStorageCapacity, metadata: {name: slow}, storageClassName: slow, capacity: 1Ti}
-- {apiVersion: storage.k8s.io/v1, kind: VolumeAttributesClass, metadata: {name: a}, driverName: example.com, parameters: {a: b}}
+- apiVersion: storage.k8s.io/v1
+  kind: CSIStorageCapacity
+  metadata: {name: slow}
+  storageClassName: slow
+  capacity: 1Ti
+- apiVersion: storage.k8s.io/v1
+  kind: VolumeAttributesClass
+  metadata: {name: a}
+  driverName: example.com
+  parameters: {a: b}
 - apiVersion: storage.k8s.io/v1
   kind: VolumeAttachment
   metadata: {name: data}
@@ -91,7 +111,8 @@ items:
   metadata: {name: any}
   spec:
     validations: [{expression: "true"}]
-    matchConstraints: {resourceRules: [{apiGroups: [example.com], apiVersions: [v1], operations: [CREATE], resources: [widgets]}]}
+    matchConstraints:
+      resourceRules: [{apiGroups: [example.com], apiVersions: [v1], operations: [CREATE], resources: [widgets]}]
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding
   metadata: {name: any}

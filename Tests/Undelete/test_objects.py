@@ -24,7 +24,7 @@ class Objects(Plane):
         self.place, key = self.folder / "backups", self.folder / "key"
         self.store = self.start_with_encrypted_backups(self.place, key)
         self.source = f"{self.place} --identity {key}"
-        # Some kinds are stored in a beta version, which the comparison needs and the other control plane does not serve.
+        # Some kinds are stored in a beta version, which the comparison needs. The other control plane lacks it.
         self.start_api_server(self.store, "--runtime-config=storage.k8s.io/v1beta1,resource.k8s.io/v1beta2")
         self.start_controllers(CONTROLLERS)
 
