@@ -25,6 +25,38 @@ import Testing
         #expect(stream.sink.roomChecks < 5 * keys.count, "a scan visits watchers for which it has no events")
     }
 
+    @Test("watchers that resume one after another share their reads, and a single one does not wait")
+    func oneAfterAnother() throws {
+        let store = FakeStore()
+        for _ in 0..<200 { store.put("other") }
+        store.put("a")
+        store.shortenTail()
+        let test = TestHub(store)
+        let stream = TestStream(test.hub)
+        var intervals = 0
+        test.hub.gatherArrivals { intervals += 1 }
+
+        for _ in 0..<50 {
+            stream.create("a", start: 2)
+            try test.settle()
+        }
+        stream.create("a", start: 200)
+        try test.settle()
+        #expect(stream.read().filter { !$0.created }.map(\.watchID) == [0, 1, 2, 3, 50])
+
+        _ = stream.stream.cancel(watchID: 10)
+        test.hub.endArrivalInterval()
+        try test.settle()
+        #expect(stream.readEvents().count == 45)
+        #expect(store.historyReads == 6)
+
+        test.hub.endArrivalInterval()
+        #expect(intervals == 2)
+        stream.create("a", start: 2)
+        try test.settle()
+        #expect(stream.readEvents().count == 1)
+    }
+
     @Test("a watcher catches up while older ones keep arriving") func noStarvation() throws {
         let store = FakeStore()
         for _ in 0..<500 { store.put("other") }

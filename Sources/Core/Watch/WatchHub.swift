@@ -51,6 +51,7 @@ package final class WatchHub {
     var matcher = RangeMatcher()
     /// The lagging watchers whose stream had room when they were added.
     var lagging = LaggingQueue()
+    var arrivals = Arrivals()
     let tailLane = ScanLane()
     let historyLane = ScanLane()
     var isHistoryNext = false
@@ -257,7 +258,7 @@ package final class WatchHub {
     func drop(_ watcher: Watcher) {
         switch watcher.state {
         case .synced: watcher.variant.remove(watcher)
-        case .parked, .waiting, .taken: forgetLagging(watcher)
+        case .parked, .waiting, .taken, .gathered: forgetLagging(watcher)
         case .queued:
             lagging.take(watcher)
             forgetLagging(watcher)

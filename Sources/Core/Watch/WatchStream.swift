@@ -214,6 +214,7 @@ package final class WatchStream {
         watcher.state = .synced
         guard watcher.next <= hub.position else { return }
         hub.becomeLagging(watcher, next: watcher.next)
+        hub.noteArrival(of: watcher)
         hub.scheduleIfNeeded()
     }
 

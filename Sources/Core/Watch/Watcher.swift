@@ -13,6 +13,8 @@ final class Watcher {
         case waiting
         /// Lags, and has been taken out of the queue to be sent the events of a scan or of a large revision.
         case taken
+        /// Is new and lags, and waits in the hub's `arrivals`.
+        case gathered
         /// Canceled, or its stream is closed.
         case closed
     }

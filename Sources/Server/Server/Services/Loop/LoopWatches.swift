@@ -5,12 +5,15 @@ import MartletStateMachine
 import MartletSystemIO
 import MartletTransport
 import MartletWatch
+import NIOCore
 import Synchronization
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
     /// With more lagging watchers than this, a turn of the hub may take long, and is left to `LongWork`.
     private static let promptWatchersMax = 16
+    /// The time for which a resuming watcher may wait for others. etcd serves all lagging watchers at this interval.
+    private static let arrivalInterval = TimeAmount.milliseconds(100)
 
     private let inbox: LoopInbox
     private let work: LongWork
@@ -47,6 +50,13 @@ final class LoopWatches {
         let source = StoreWatchSource(store: store, reader: reads.reader, later: later, identity: identity)
         hub = WatchHub(source: source, configuration: configuration, random: random) { [unowned self] in
             if isTurnRequested == nil { work.add(turn) } else { isTurnRequested = true }
+        }
+        hub.gatherArrivals { [weak self] in self?.beginArrivalInterval() }
+    }
+
+    private func beginArrivalInterval() {
+        inbox.eventLoop.assumeIsolated().scheduleTask(in: Self.arrivalInterval) { [weak self] () -> Void in
+            self?.hub.endArrivalInterval()
         }
     }
 
