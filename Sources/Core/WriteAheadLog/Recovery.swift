@@ -9,6 +9,8 @@ struct Recovery {
     /// Recovery returns only the entries after this index.
     private let after: LogIndex
     private let options: WALOptions
+    /// How the segments are opened. `examine` alone needs no right to write.
+    var mode = OpenMode.readWrite
 
     private var segments: [Segment] = []
     private var map = LogMap(base: .zero, knowsTerm: true)
@@ -113,7 +115,7 @@ struct Recovery {
         _ name: String, expecting: WALMetadata?
     ) throws(WALError) -> (segment: Segment, checksum: UInt32) {
         let path = path(name)
-        let file = try io { () throws(IOError) in try fileSystem.open(path, .readWrite) }
+        let file = try io { () throws(IOError) in try fileSystem.open(path, mode) }
         let size = try io { () throws(IOError) in try file.size() }
         guard size >= SegmentHeader.bytes else { throw refuse(.corrupt, "segment is too short", path, 0) }
 

@@ -95,6 +95,7 @@ extension WriteAheadLog {
         in directory: String, _ fileSystem: any FileSystem, after index: LogIndex
     ) throws(WALError) -> WALExamination {
         var recovery = Recovery(directory, fileSystem, after: index, options: WALOptions())
+        recovery.mode = .readOnly
         return try recovery.examine(expecting: nil)
     }
 }
