@@ -45,9 +45,10 @@ class Workload(Case):
 
     def test_doctor_names_a_loop_and_a_leak_until_they_stop(self):
         for period in range(16):
-            self.member.put(f"/registry/jobs/shop/run-{period}", stored_object("leaker", 1_400_000))
             for _ in range(15):
                 self.member.put(LOOPING_KEY, stored_object("looper", 1_400_000))
+            # The jump leaves a period one sample in place of sixty, and that has only the newest writes.
+            self.member.put(f"/registry/jobs/shop/run-{period}", stored_object("leaker", 1_400_000))
             self.pass_period()
 
         problems = self.problems()

@@ -128,6 +128,19 @@ struct WorkloadTests {
         #expect(rig.meter.growth == nil)
     }
 
+    @Test("a leak that no sample contains is reported without a name, and not blamed on a busier writer")
+    func unsampledLeak() throws {
+        for _ in 0..<80 {
+            rig.add(10, to: "jobs", bytes: 50_000)
+            rig.add(1, to: "configmaps", bytes: 100)
+            rig.run(minutes: 1, "configmaps", objects: 1, bytes: 1000, perMinute: 10)
+        }
+
+        let growth = try #require(rig.meter.growth)
+        #expect(growth.resource == "")
+        #expect(growth.key == "")
+    }
+
     @Test("growth that leaves room for weeks raises nothing")
     func slowGrowth() {
         rig.run(minutes: 120, "jobs", bytes: 5000, perMinute: 10)

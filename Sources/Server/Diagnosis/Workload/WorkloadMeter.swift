@@ -148,7 +148,9 @@ package struct WorkloadMeter: Sendable {
             }
         }
 
-        let growing = sizes.filter { $0.value.last > $0.value.first }
+        // A busier writer can push a leak out of every sample, and must not be blamed for it.
+        let grownBytes: Int = periods.reduce(0) { $0 + $1.grownBytes }
+        let growing = sizes.filter { $0.value.last - $0.value.first > grownBytes / 10 }
         return WritePeriod.ascending(growing) { Double($0.last - $0.first) }.last?.key
     }
 }
