@@ -93,6 +93,9 @@ extension ConformanceUnitTests {
 
             script.watch(from: 11, bare)
             #expect(violatedSoFar == [.eventContent])
+
+            for _ in 0..<76 { script.watch(from: 11, script.update) }
+            #expect(violatedSoFar == [])
         }
 
         @Test func theWitnessDecidesAnUnknownOutcome() {

@@ -2,7 +2,8 @@
 extension ModelCheck {
     /// etcd 3.7.1 starts a watch a moment before it notes `prev_kv`, so on a busy machine the first events of a rare
     /// watch lack their previous pairs. An API server then lists again. This many watches of a round may start so.
-    private static let bareStartsMax = 3
+    /// It is a share, because a round on a slow store has many more watches.
+    private var bareStartsMax: Int { max(3, history.watches.count / 20) }
 
     /// The changes that a watch has received, by their positions in the model. Those of one revision may come in any
     /// order.
@@ -119,6 +120,6 @@ extension ModelCheck {
 
         if !cursor.hasBareStart { bareStartCount += 1 }
         cursor.hasBareStart = true
-        return bareStartCount <= Self.bareStartsMax
+        return bareStartCount <= bareStartsMax
     }
 }
