@@ -67,7 +67,9 @@ class Manuals(Case):
         store, api_server = blocks("docs/getting-started/api-server.md", "Start both")
         [deploy] = blocks("docs/getting-started/statefulset.md", "Three members in a cluster")
         self.run_here(f"{ROOT}/scripts/certificates . 10.0.0.5")
-        self.start("exec " + store.replace("/var/lib/martlet", "data"), ready=READY)
+        recipient = self.run_here("mkdir backups; age-keygen -o identity.txt; age-keygen -y identity.txt")
+        backups = f"ETCD_BACKUP_TO=$PWD/backups ETCD_BACKUP_CHANGES_INTERVAL=1s ETCD_BACKUP_RECIPIENT={recipient}"
+        self.start(f"{backups} exec " + store.replace("/var/lib/martlet", "data"), ready=READY)
         others = ("--tls-cert-file=server.crt --tls-private-key-file=server.key --client-ca-file=ca.crt "
                   "--service-account-issuer=test --service-account-key-file=peer.crt "
                   "--service-account-signing-key-file=peer.key --service-cluster-ip-range=10.96.0.0/16")
@@ -88,3 +90,10 @@ class Manuals(Case):
         applied = self.run_here(kubectl + "exec 2>&1\n" + samples)
         self.assertIn("widget.example.com/bolt created", applied)
         self.assertNotIn("PodSecurity", applied)
+
+        # Tests/Undelete applies such an export to a second control plane.
+        [move] = blocks("docs/reference/objects.md", "Move a namespace to another cluster")
+        export, apply = move.replace("/mnt/backups", "backups").split("\n", 1)
+        eventually(self.run_here, f"rm -rf shop; {export}; ls shop/shop/widgets*/bolt.yaml")
+        self.run_here(kubectl + "kubectl delete deployment web -n shop")
+        self.assertIn("deployment.apps/web created", self.run_here(kubectl + apply))
