@@ -35,7 +35,6 @@ extension StepRunner {
         plan.marksCompacted = false
         let result = try copy.snapshot.restore(plan)
 
-        // systemd does not change the owner of files in a directory that the service owns already.
         Line("store", "\(HostPath.data) contains etcd's store and log, at revision \(result.currentRevision).").print()
     }
 

@@ -156,9 +156,12 @@ package struct KineFile: KineSource {
                     lease: row.number(4)))
         }
 
-        try Self.checkUnused(file.path)
-        guard Self.stamps(file.path) == stamps else {
-            throw TransferError("\(file.path) has changed while it was read: stop k3s or kine first")
+        // An import acts as the owner of the data directory, who can see neither k3s' files nor its process.
+        try FileAccount(user: geteuid(), group: getegid()).act {
+            try Self.checkUnused(file.path)
+            guard Self.stamps(file.path) == stamps else {
+                throw TransferError("\(file.path) has changed while it was read: stop k3s or kine first")
+            }
         }
     }
 

@@ -38,11 +38,17 @@ package struct FileAccount: Sendable {
 
     /// Runs `body` with this account's access to files. It requires root, and affects only the calling thread.
     package func act<Result, Failure>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+        // A change of the user resets the capabilities, which an enclosing call may have raised.
+        var header: [UInt32] = [Self.capabilityVersion, 0]
+        var setsBefore = [UInt32](repeating: 0, count: 6)
+        let knowsSets: Bool = Self.getCapabilities(&header, &setsBefore) == 0
+
         let groupBefore = Self.exchangeGroup(group)
         let userBefore = Self.exchangeUser(user)
         defer {
             _ = Self.exchangeUser(userBefore)
             _ = Self.exchangeGroup(groupBefore)
+            if knowsSets { _ = Self.setCapabilities(&header, &setsBefore) }
         }
 
         if privilege != .nothing { regainPrivilege() }

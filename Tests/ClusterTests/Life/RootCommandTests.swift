@@ -58,6 +58,17 @@ extension ClusterTests {
             #expect(try await shell("chmod -R a-w data; martletctl doctor --data-dir data || :").contains("revision"))
         }
 
+        @Test(arguments: ["copy", "secret/copy"])
+        func anImportReadsADatabaseThatOnlyRootCanSee(target: String) async throws {
+            defer { host.remove() }
+            try await shell("martletctl migrate to-kine secret/state.db --data-dir data")
+            try await shell("install -d -o 4321 -g 4321 \(target)")
+
+            try await shell("martletctl migrate from-kine secret/state.db --data-dir \(target)")
+
+            #expect(try await shell("stat -c %u \(target)/member/snap/db") == "4321\n")
+        }
+
         /// Runs commands in the host's directory, and returns their output. All of them must succeed.
         @discardableResult
         private func shell(_ script: String) async throws -> String {
