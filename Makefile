@@ -353,6 +353,12 @@ bench: reference shipped
 bench-cluster: reference shipped
 	$(BENCH) compare-cluster $(BENCHED)
 
+# What a large deletion, many watchers, a long absence, a looping writer and leaked Leases cost. ONLY=REGEX chooses workloads.
+.PHONY: bench-runaway
+bench-runaway: $(ETCD) shipped
+	@./scripts/dependencies python3 python3-grpcio
+	./benchmarks/bench-runaway $(BENCHED) --only '$(ONLY)'
+
 # Where the server's CPU time goes. It needs root.
 .PHONY: profile
 profile: shipped
