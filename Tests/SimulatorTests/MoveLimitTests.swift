@@ -29,9 +29,9 @@ import Testing
     /// Returns when the peer has the move in its log, and has not applied it. Only a member that runs gets a floor.
     private func move(to new: Machine, hasFloor: Bool) throws {
         if hasFloor { try cluster.launch([new]) }
+        peer.readsHangUntil = .max
         let entry = try cluster.recordMove(of: new)
         try cluster.wait("the move's entry") { peer.hasSynced(entry) }
-        peer.readsHangUntil = .max
         try #require(peer.membership(of: old.id)?.own?.peerURLs == old.peerURLs)
     }
 
