@@ -152,15 +152,17 @@ kubernetes: build
 	@./scripts/dependencies openssl python3
 	@./scripts/kubernetes --members $(MEMBERS) $(if $(CHECK),--check)
 
-# A test's target decides its tier. These targets open sockets or start servers, and `test-servers` runs them. Their groups run
-# one after another, so that tests that compute do not slow down those that wait for sockets, processes and disks.
-NETWORK := TransportTests TransportSecurityTests PeersTests BenchCommandTests ReleaseTests
-SUITES  := ConformanceTests ResourceStoreTests EmbeddedStoreTests
-SERVERS := ServerTests ClusterTests
-# `test` runs all other targets: those of the programs' own code, the one that starts debug programs, and those that compute.
-UNITS       := ClientTests BenchTests ServerUnitTests ConformanceUnitTests ResourceCodecTests HistoriesTests
-FIRST_STEPS := FirstStepsTests
-COMPUTING   := $(filter-out $(NETWORK) $(SUITES) $(SERVERS) $(UNITS) $(FIRST_STEPS),$(notdir $(wildcard Tests/*Tests)))
+# The directory of a test target is its group. Groups run one after another, so that tests that compute do not slow down those
+# that wait for sockets, processes and disks.
+group = $(notdir $(wildcard Tests/$1/*Tests))
+# `test` runs these groups.
+UNITS       := $(call group,Units)
+COMPUTING   := $(call group,Computing)
+FIRST_STEPS := $(call group,FirstSteps)
+# `test-servers` runs these.
+NETWORK := $(call group,Network)
+SUITES  := $(call group,Suites)
+SERVERS := $(call group,Servers)
 
 only = --filter '^($(call joined,|,$1))\.'
 TOOLS := MARTLET_MINIO=$(CURDIR)/.build/minio/bin/minio MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE)
@@ -204,7 +206,7 @@ quick: quick-build
 
 quick-build: libraries
 	$(if $(T),,$(error name a test target, as in make quick T=MVCCTests))
-	$(if $(wildcard $(CHOSEN:%=Tests/%)),,$(error there is no test target $(T)))
+	$(if $(wildcard $(CHOSEN:%=Tests/*/%)),,$(error there is no test target $(T)))
 	$(call tests,quick,$(CHOSEN),$(STARTED))
 
 # The optimised server under real clients, beside etcd, and on failing disks. Downloads wait, so they run beside the build.
@@ -243,7 +245,7 @@ all-packages: libraries $(LINK)/replacements.o
 # scripts/tiers builds these while the tests of `test-system` wait.
 .PHONY: all-tests
 all-tests: libraries
-	$(call tests,dev,$(notdir $(wildcard Tests/*Tests)),martlet martletctl martlet-simulate)
+	$(call tests,dev,$(call group,*),martlet martletctl martlet-simulate)
 
 .PHONY: server-downloads
 server-downloads: reference
@@ -286,7 +288,7 @@ test-chart: image package server-downloads
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
 .PHONY: test-link
 test-link: $(LINK)/replacements.o
-	swiftc -static-stdlib -use-ld=lld $(PORTABLE) Tests/Link/StarvedPool.swift -o $(LINK)/starved-pool
+	swiftc -static-stdlib -use-ld=lld $(PORTABLE) Tests/Support/Link/StarvedPool.swift -o $(LINK)/starved-pool
 	$(LINK)/starved-pool
 
 # Lives mostly wait, so three run side by side.

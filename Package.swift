@@ -55,8 +55,13 @@ func executable(_ name: String, _ dependencies: [Target.Dependency], in layer: S
     .executableTarget(name: name, dependencies: dependencies, path: path(of: name, in: layer), swiftSettings: settings)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency], resources: [Resource] = []) -> Target {
-    .testTarget(name: name, dependencies: dependencies, resources: resources, swiftSettings: settings)
+/// A test target in the directory of its group, which decides when the Makefile runs it.
+func tests(
+    _ name: String, in group: String, _ dependencies: [Target.Dependency], resources: [Resource] = []
+) -> Target {
+    .testTarget(
+        name: name, dependencies: dependencies, path: "Tests/\(group)/\(name)", resources: resources,
+        swiftSettings: settings)
 }
 
 let package = Package(
@@ -348,78 +353,85 @@ let package = Package(
             in: "conformance/Sources"),
 
         // Only plain `swift test` builds these two.
-        .target(name: "CMartletSerialRun", path: "Tests/CSerialRun"),
-        tests("SerialRun", ["CMartletSerialRun"]),
+        .target(name: "CMartletSerialRun", path: "Tests/Support/CSerialRun"),
+        tests("SerialRun", in: "Support", ["CMartletSerialRun"]),
 
-        tests("PrimitivesTests", ["MartletPrimitives"]),
-        tests("WireTests", ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
+        library("MartletRepository", [], in: "Tests/Support"),
+        tests("PrimitivesTests", in: "Computing", ["MartletPrimitives"]),
         tests(
-            "RaftCoreTests", ["MartletPrimitives", "MartletRaftCore", "MartletStateSearch"],
+            "WireTests", in: "Computing",
+            ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
+        tests(
+            "RaftCoreTests", in: "Computing",
+            ["MartletPrimitives", "MartletRaftCore", "MartletRepository", "MartletStateSearch"],
             resources: [.copy("Data")]),
         tests(
-            "WriteAheadLogTests",
+            "WriteAheadLogTests", in: "Computing",
             ["MartletFakes", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", "MartletWriteAheadLog"]),
         tests(
-            "MVCCTests",
+            "MVCCTests", in: "Computing",
             [
                 "CMartletLMDB", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC",
                 "MartletPrimitives", "MartletSystemIO", "MartletWire",
             ]),
-        tests("WatchTests", ["MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletWatch", "MartletWire"]),
         tests(
-            "SnapshotsTests",
+            "WatchTests", in: "Computing",
+            ["MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletWatch", "MartletWire"]),
+        tests(
+            "SnapshotsTests", in: "Computing",
             [
                 "MartletClient", "MartletEtcdAPI", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore",
                 "MartletMVCC", "MartletPrimitives", "MartletServer", "MartletSnapshots", "MartletStateMachine",
                 "MartletSystemIO", "MartletTransport", "MartletWire", logging, nio, posix,
             ]),
         tests(
-            "EtcdFormatsTests",
+            "EtcdFormatsTests", in: "Computing",
             [
                 "MartletEtcdFormats", "MartletIOInterfaces", "MartletPrimitives", "MartletStateMachine",
                 "MartletSystemIO", "MartletWire",
             ]),
         tests(
-            "DataTransferTests",
+            "DataTransferTests", in: "Computing",
             [
                 "MartletDataTransfer", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC",
                 "MartletPrimitives", "MartletStateMachine", "MartletSystemIO", "MartletWire",
             ]),
-        tests("FileFuzzingTests", ["MartletFileFuzzing", "MartletPrimitives"]),
-        tests("DiagnosisTests", ["MartletDiagnosis", "MartletPrimitives"]),
-        tests("HostPlansTests", ["MartletHostPlans"]),
+        tests("FileFuzzingTests", in: "Computing", ["MartletFileFuzzing", "MartletPrimitives"]),
+        tests("DiagnosisTests", in: "Computing", ["MartletDiagnosis", "MartletPrimitives", "MartletRepository"]),
+        tests("HostPlansTests", in: "Computing", ["MartletHostPlans", "MartletRepository"]),
         tests(
-            "HostTests",
+            "HostTests", in: "Computing",
             [
                 "MartletBackups", "MartletDiagnosis", "MartletDoctor", "MartletHost", "MartletHostPlans", "MartletKine",
                 "MartletPrimitives", "MartletRestore", "MartletStateMachine",
             ]),
         tests(
-            "BackupCoreTests",
-            ["MartletBackupCore", "MartletBackupSimulator", "MartletPrimitives", "MartletStateMachine"]),
-        tests("LeasingTests", ["MartletLeasing", "MartletMVCC", "MartletPrimitives"]),
-        tests("AuthTests", ["MartletAuth", "MartletPrimitives", "MartletWire"]),
+            "BackupCoreTests", in: "Computing",
+            ["MartletBackupCore", "MartletBackupSimulator", "MartletPrimitives", "MartletStateMachine"]
+        ),
+        tests("LeasingTests", in: "Computing", ["MartletLeasing", "MartletMVCC", "MartletPrimitives"]),
+        tests("AuthTests", in: "Computing", ["MartletAuth", "MartletPrimitives", "MartletWire"]),
         tests(
-            "MemberCoreTests",
+            "MemberCoreTests", in: "Computing",
             [
                 "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC",
                 "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletSimulator", "MartletSnapshots",
                 "MartletStateMachine", "MartletWire", "MartletWriteAheadLog",
             ]),
         tests(
-            "TransportSecurityTests",
+            "TransportSecurityTests", in: "Network",
             [
                 "MartletIOInterfaces", "MartletServerProcesses", "MartletSystemIO", "MartletTestSupport",
                 "MartletTransportSecurity", concurrencyHelpers, embedded, nio, posix,
             ]),
         tests(
-            "TransportTests",
+            "TransportTests", in: "Network",
             [
                 "CMartletNghttp2", "MartletPrimitives", "MartletServerProcesses", "MartletTestSupport",
                 "MartletTransport", concurrencyHelpers, embedded, nio, posix,
             ]),
         tests(
-            "PeersTests",
+            "PeersTests", in: "Network",
             [
                 "MartletHost", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC", "MartletPeers",
                 "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses", "MartletSnapshots", "MartletSystemIO",
@@ -427,62 +439,73 @@ let package = Package(
                 logging, nio, posix,
             ]),
         tests(
-            "SimulatorTests",
+            "SimulatorTests", in: "Computing",
             [
                 "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses",
-                "MartletSimulator",
-                "MartletStateMachine",
+                "MartletSimulator", "MartletStateMachine",
             ]),
         tests(
-            "ConformanceTests",
+            "ConformanceTests", in: "Suites",
             [
                 "MartletClient", "MartletConformance", "MartletConformanceRuns", "MartletEtcdAPI", "MartletPrimitives",
-                "MartletServerProcesses", "MartletTestSupport", "MartletTransport", "MartletWire", nio, posix, protobuf,
+                "MartletRepository", "MartletServerProcesses", "MartletTestSupport", "MartletTransport", "MartletWire",
+                nio, posix, protobuf,
             ]),
-        library("MartletConformanceRuns", ["MartletConformance"], in: "Tests"),
-        tests("ConformanceUnitTests", ["MartletConformance", "MartletPrimitives"]),
-        tests("ResourceCodecTests", ["MartletPrimitives", "MartletYAML", "RemoteStore"]),
+        library("MartletConformanceRuns", ["MartletConformance", "MartletRepository"], in: "Tests/Support"),
+        tests("ConformanceUnitTests", in: "Units", ["MartletConformance", "MartletPrimitives", "MartletRepository"]),
+        tests("ResourceCodecTests", in: "Units", ["MartletPrimitives", "MartletYAML", "RemoteStore"]),
         tests(
-            "ResourceStoreTests",
+            "ResourceStoreTests", in: "Suites",
             [
-                "EmbeddedStore", "MartletClient", "MartletEtcdAPI", "MartletPrimitives", "MartletServerProcesses",
-                "MartletTestSupport", "RemoteStore", "ResourceStore",
+                "EmbeddedStore", "MartletClient", "MartletEtcdAPI", "MartletPrimitives", "MartletRepository",
+                "MartletServerProcesses", "MartletTestSupport", "RemoteStore", "ResourceStore",
             ]),
         // Programs as users write them: with the default settings, and only the products that they import.
-        .target(name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease1"),
+        .target(
+            name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease1"
+        ),
         .target(
             name: "ProgramOfRelease2", dependencies: ["ResourceStore", "EmbeddedStore"],
-            path: "Tests/Programs/ProgramOfRelease2"),
+            path: "Tests/Support/Programs/ProgramOfRelease2"),
         .target(
             name: "ProgramOfRelease3", dependencies: ["RemoteStore", "EmbeddedStore"],
-            path: "Tests/Programs/ProgramOfRelease3"),
-        .target(name: "ProgramOfRelease5", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease5"),
-        .target(name: "ProgramOfRelease6", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease6"),
-        .target(name: "ProgramOfRelease7", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease7"),
-        .target(name: "ProgramOfRelease8", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease8"),
-        .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Programs/ManualExamples"),
+            path: "Tests/Support/Programs/ProgramOfRelease3"),
+        .target(
+            name: "ProgramOfRelease5", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease5"
+        ),
+        .target(
+            name: "ProgramOfRelease6", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease6"
+        ),
+        .target(
+            name: "ProgramOfRelease7", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease7"
+        ),
+        .target(
+            name: "ProgramOfRelease8", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease8"
+        ),
+        .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ManualExamples"),
         tests(
-            "EmbeddedStoreTests",
+            "EmbeddedStoreTests", in: "Suites",
             [
-                "EmbeddedStore", "ManualExamples", "MartletTestSupport", "ProgramOfRelease1", "ProgramOfRelease2",
-                "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ProgramOfRelease7", "ProgramOfRelease8",
-                "ResourceStore",
+                "EmbeddedStore", "ManualExamples", "MartletRepository", "MartletTestSupport", "ProgramOfRelease1",
+                "ProgramOfRelease2", "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ProgramOfRelease7",
+                "ProgramOfRelease8", "ResourceStore",
             ]),
         tests(
-            "ClientTests",
+            "ClientTests", in: "Units",
             [
                 "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor",
-                "MartletEtcdAPI", "MartletHost", "MartletPrimitives", "MartletRestore", "MartletToolSupport",
-                "MartletTransport", "MartletUndelete", "RemoteStore", "martletctl", arguments, protobuf,
-            ]),
-        tests(
-            "BenchTests",
-            [
-                "MartletEtcdAPI", "MartletPrimitives", "MartletToolSupport", "RemoteStore", "martlet-bench", arguments,
+                "MartletEtcdAPI", "MartletHost", "MartletPrimitives", "MartletRepository", "MartletRestore",
+                "MartletToolSupport", "MartletTransport", "MartletUndelete", "RemoteStore", "martletctl", arguments,
                 protobuf,
             ]),
         tests(
-            "BenchCommandTests",
+            "BenchTests", in: "Units",
+            [
+                "MartletEtcdAPI", "MartletPrimitives", "MartletRepository", "MartletToolSupport", "RemoteStore",
+                "martlet-bench", arguments, protobuf,
+            ]),
+        tests(
+            "BenchCommandTests", in: "Network",
             [
                 "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTestSupport", "MartletToolSupport",
                 "martlet-bench", arguments, nio,
@@ -491,45 +514,47 @@ let package = Package(
         library(
             "MartletTestSupport",
             [
-                "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTransport", concurrencyHelpers,
-                nio, posix,
-            ],
-            in: "Tests"),
+                "MartletClient", "MartletEtcdAPI", "MartletRepository", "MartletServerProcesses", "MartletTransport",
+                concurrencyHelpers, nio, posix,
+            ], in: "Tests/Support"),
         tests(
-            "FirstStepsTests",
-            ["MartletConformance", "MartletConformanceRuns", "MartletServerProcesses", "MartletTestSupport"]),
+            "FirstStepsTests", in: "FirstSteps",
+            [
+                "MartletConformance", "MartletConformanceRuns", "MartletRepository", "MartletServerProcesses",
+                "MartletTestSupport",
+            ]),
         tests(
-            "ServerUnitTests",
+            "ServerUnitTests", in: "Units",
             [
                 "MartletBackups", "MartletDiagnosis", "MartletEtcdAPI", "MartletMemberCore", "MartletPeers",
-                "MartletPrimitives", "MartletServer", "MartletServerProcesses", "MartletStateMachine",
-                "MartletTestSupport", "MartletTransport", "MartletYAML", concurrencyHelpers, logging, nio, posix,
-                protobuf,
+                "MartletPrimitives", "MartletRepository", "MartletServer", "MartletServerProcesses",
+                "MartletStateMachine", "MartletTestSupport", "MartletTransport", "MartletYAML", concurrencyHelpers,
+                logging, nio, posix, protobuf,
             ]),
         tests(
-            "ServerTests",
+            "ServerTests", in: "Servers",
             [
                 "MartletBackups", "MartletClient", "MartletConsole", "MartletDataTransfer", "MartletDiagnosis",
-                "MartletEtcdAPI", "MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletServer",
-                "MartletServerProcesses", "MartletStateMachine", "MartletTestSupport", "MartletTransport",
-                "MartletWire", concurrencyHelpers, nio, posix, protobuf,
+                "MartletEtcdAPI", "MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletRepository",
+                "MartletServer", "MartletServerProcesses", "MartletStateMachine", "MartletTestSupport",
+                "MartletTransport", "MartletWire", concurrencyHelpers, nio, posix, protobuf,
             ]),
         tests(
-            "ReleaseTests",
+            "ReleaseTests", in: "Network",
             [
-                "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTestSupport", "MartletTransport",
-                "MartletVersioning", nio, protobuf,
+                "MartletClient", "MartletEtcdAPI", "MartletRepository", "MartletServerProcesses", "MartletTestSupport",
+                "MartletTransport", "MartletVersioning", nio, protobuf,
             ],
             resources: [.copy("Data")]),
         // What the clients of a cluster have seen, and the check that it is linearizable.
-        library("MartletHistories", ["MartletEtcdAPI", concurrencyHelpers], in: "Tests"),
-        tests("HistoriesTests", ["MartletEtcdAPI", "MartletHistories"]),
+        library("MartletHistories", ["MartletEtcdAPI", concurrencyHelpers], in: "Tests/Support"),
+        tests("HistoriesTests", in: "Units", ["MartletEtcdAPI", "MartletHistories"]),
         tests(
-            "ClusterTests",
+            "ClusterTests", in: "Servers",
             [
                 "MartletClient", "MartletEtcdAPI", "MartletHistories", "MartletMemberCore", "MartletPrimitives",
-                "MartletServerProcesses", "MartletTestSupport", "MartletTransport", "MartletWire", concurrencyHelpers,
-                nio, posix, protobuf,
+                "MartletRepository", "MartletServerProcesses", "MartletTestSupport", "MartletTransport", "MartletWire",
+                concurrencyHelpers, nio, posix, protobuf,
             ]),
     ]
 )
@@ -565,5 +590,5 @@ if let names = Context.environment["MARTLET_PROGRAMS"]?.split(separator: ","), !
 // `MARTLET_TESTS=MVCCTests,WatchTests` leaves out the other test targets, so that only what these need is built.
 if let names = Context.environment["MARTLET_TESTS"]?.split(separator: ","), !names.isEmpty {
     package.targets.removeAll { $0.isTest && !names.contains($0.name[...]) }
-    package.targets.append(.testTarget(name: "ChosenTests", path: "Tests/EntryPoint/ChosenTests"))
+    package.targets.append(.testTarget(name: "ChosenTests", path: "Tests/Support/EntryPoint/ChosenTests"))
 }

@@ -37,7 +37,7 @@ def martletctl(*arguments, environment=None):
 @functools.cache
 def slow_disk_library():
     path = ROOT / ".build/slow-disk.so"
-    subprocess.run(["clang", "-shared", "-fPIC", "-o", path, ROOT / "Tests/slow-disk.c", "-ldl"], check=True)
+    subprocess.run(["clang", "-shared", "-fPIC", "-o", path, ROOT / "Tests/Support/Shims/slow-disk.c", "-ldl"], check=True)
     return str(path)
 
 

@@ -130,7 +130,7 @@ class ChartWithPods(HostCase):
 
     def install_released_chart(self) -> str:
         [install] = blocks("docs/getting-started/helm.md", "Install")
-        shutil.copy(ROOT / "Tests/ReleaseTests/Data/0.8.0/chart/chart.tgz", self.host.home)
+        shutil.copy(ROOT / "Tests/Network/ReleaseTests/Data/0.8.0/chart/chart.tgz", self.host.home)
         if archive := os.environ.get("PREVIOUS_IMAGE"):
             self.host.import_image(Path(archive))
         else:

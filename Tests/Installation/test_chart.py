@@ -10,7 +10,7 @@ from waiting import eventually
 
 DEPLOY = ROOT / "manifests/deploy"
 CHART = DEPLOY / "helm"
-RELEASED = ROOT / "Tests/ReleaseTests/Data/0.8.0/chart"
+RELEASED = ROOT / "Tests/Network/ReleaseTests/Data/0.8.0/chart"
 RELEASE = f"martlet {CHART} --namespace martlet"
 RECIPIENT = "age1" + "q" * 58
 OWN_VALUES = f"""

@@ -7,7 +7,7 @@ from support import PACKAGES, ROOT, run
 from test_walk import BACKUPS, K3S_SETTINGS, HostCase
 from waiting import eventually
 
-DATA = ROOT / "Tests/ReleaseTests/Data"
+DATA = ROOT / "Tests/Network/ReleaseTests/Data"
 SERVER = "/var/lib/rancher/k3s/server"
 DOCTOR = "martletctl doctor --ignore slow-disk,frequent-elections"
 FROM_SQLITE = {"from-sqlite", "after-setup", "last"}

@@ -5,7 +5,7 @@
 set -eu
 cd "$(dirname "$0")"
 generated=../Generated
-tests=../../../../Tests/WireTests/Generated
+tests=../../../../Tests/Computing/WireTests/Generated
 
 generate() { # OUTPUT VISIBILITY FILE...
     out=$1

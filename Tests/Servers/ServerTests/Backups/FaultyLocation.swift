@@ -3,7 +3,7 @@ import MartletBackups
 import MartletServerProcesses
 import MartletTestSupport
 
-/// A folder for backups, and servers whose clock and whose writes there a test can spoil. See `Tests/bad-place.c`.
+/// A folder for backups, and servers whose clock and whose writes there a test can spoil. See `Tests/Support/Shims/bad-place.c`.
 struct FaultyLocation {
     private static let library = Task<String, any Error> {
         // The folder is not removed, because processes that outlive this program may still load the library.

@@ -35,8 +35,8 @@ import Testing
     @Test("plain `swift test` finds no entry point of ours, with which it would run no test and succeed")
     func entryPoint() throws {
         let entryPoints = try SourceFile.all(in: "Tests").map(\.path).filter { $0.hasSuffix("/XCTMain.swift") }
-        #expect(entryPoints == ["Tests/EntryPoint/XCTMain.swift"])
-        #expect(try !Self.manifest.get().targets.contains { $0.directory.hasPrefix("Tests/EntryPoint/") })
+        #expect(entryPoints == ["Tests/Support/EntryPoint/XCTMain.swift"])
+        #expect(try !Self.manifest.get().targets.contains { $0.directory.hasPrefix("Tests/Support/EntryPoint/") })
     }
 }
 

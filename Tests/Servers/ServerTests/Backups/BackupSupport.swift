@@ -35,7 +35,7 @@ struct AgeKeyPair {
     }
 }
 
-/// The bucket of `Tests/Mocks/s3.py`.
+/// The bucket of `Tests/Support/Mocks/s3.py`.
 struct MockBucket {
     let folder: TestDirectory
     let port: Int

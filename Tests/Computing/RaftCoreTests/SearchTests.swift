@@ -1,14 +1,14 @@
 import Foundation
 import MartletPrimitives
 import MartletRaftCore
+import MartletRepository
 import MartletStateSearch
 import Testing
 
 /// Runs the exhaustive search, and tests the search itself. `scripts/raft-search` runs its deep form.
 @Suite struct SearchTests {
     private func text(of path: String) throws -> String {
-        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..")
-        return try String(contentsOf: root.appending(path: path), encoding: .utf8)
+        try Repository.text(of: path)
     }
 
     @Test(arguments: Scenario.all.map(\.name)) func noHistoryViolatesSafety(_ name: String) throws {
@@ -77,13 +77,13 @@ import Testing
         let names = declarations.compactMap { $0.firstMatch(of: #/ var (\w+)/#)?.1 }
         #expect(names.count > 30)
 
-        let copy = try text(of: "Tests/RaftCoreTests/Search/TestNode+Copy.swift")
+        let copy = try text(of: "Tests/Computing/RaftCoreTests/Search/TestNode+Copy.swift")
         let missing = names.filter { !copy.contains("raft.\($0)") }
         #expect(missing == ["configuration"], "add a new property to the copy, and to StateKey if it affects decisions")
     }
 
     @Test func theGuardsThatTheScriptRemovesAreInTheSources() throws {
-        let guards = try text(of: "Tests/RaftSearch/guards.toml").matches(of: #/file = "(.*)"\ncode = "(.*)"/#)
+        let guards = try text(of: "Tests/Support/RaftSearch/guards.toml").matches(of: #/file = "(.*)"\ncode = "(.*)"/#)
         #expect(guards.count > 20)
 
         for match in guards {

@@ -1,7 +1,7 @@
 import Foundation
 import MartletTestSupport
 
-/// Makes a member's reads of its store hang. `Tests/hanging-reads.c` says how.
+/// Makes a member's reads of its store hang. `Tests/Support/Shims/hanging-reads.c` says how.
 struct HangingReads: Sendable {
     private static let library = Task<String, any Error> { try await SlowDisk.build("hanging-reads") }
 

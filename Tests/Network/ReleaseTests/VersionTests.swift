@@ -19,7 +19,7 @@ import Testing
     @Test("the version is later than that of every release with stored data")
     func isUnreleased() throws {
         func numbers(_ version: String) -> [Int] { version.split(separator: ".").compactMap { Int($0) } }
-        let names = try FileManager.default.contentsOfDirectory(atPath: Self.root + "Tests/ReleaseTests/Data")
+        let names = try FileManager.default.contentsOfDirectory(atPath: Self.root + "Tests/Network/ReleaseTests/Data")
         let releases = names.map(numbers).filter { $0.count == 3 }
         #expect(releases.count >= 4)
         #expect(releases.allSatisfy { $0.lexicographicallyPrecedes(numbers(Release.version)) })

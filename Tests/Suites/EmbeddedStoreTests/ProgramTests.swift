@@ -12,7 +12,7 @@ import Testing
 
 @testable import ManualExamples
 
-/// Runs the programs in Tests/Programs. Each is a target of its own, so it sees only what it imports.
+/// Runs the programs in Tests/Support/Programs. Each is a target of its own, so it sees only what it imports.
 @Suite(.timeLimit(.minutes(5))) struct ProgramTests {
     @Test("a program of 0.1.0 runs")
     func firstRelease() async throws {
@@ -67,7 +67,7 @@ import Testing
         func text(_ path: String) throws -> String {
             try String(contentsOf: root.appending(path: path), encoding: .utf8)
         }
-        let source = try text("Tests/Programs/ManualExamples/Widget.swift")
+        let source = try text("Tests/Support/Programs/ManualExamples/Widget.swift")
         let manual = try text("Sources/Libraries/ResourceStore/Documentation.docc/Documentation.md")
         #expect(manual.contains("```swift\n\(source)```"))
         let store = try await ObjectStore.embedded()
