@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 package import Testing
 
@@ -12,7 +13,7 @@ extension Trait where Self == ConditionTrait {
 /// What this process may do, as `scripts/rights` finds out by trying.
 package enum Rights {
     package static let mayMount = Task {
-        let script = URL(fileURLWithPath: #filePath + "/../../../scripts/rights").standardized.path
+        let script = Repository.path("scripts/rights")
         return (try? await Shell.run([script, "mounts"], atMost: .seconds(120)))?.exitStatus == 0
     }
 }
