@@ -23,9 +23,9 @@ extension Replica {
         // Each of two voters has every committed entry, so an old disk cannot elect a leader that lacks one.
         guard configuration.voters.count > 2 else { return }
 
-        if case .notBegun = change.floor, isResponding(mover) {
-            // Most of the request's time must remain for the move itself.
-            change.floor = .awaited(try raft.propose([Bytes()]), untilTick: tick + UInt64(options.heldTicksMax / 4))
+        // The leader cannot tell a member that is down from one that has just started, so it waits for both.
+        if case .notBegun = change.floor {
+            change.floor = .awaited(try raft.propose([Bytes()]), untilTick: tick + UInt64(options.floorTicksMax))
         }
         guard case .awaited(let floor, let untilTick) = change.floor else { return }
         // Another leader may have replaced the entry.
@@ -33,16 +33,11 @@ extension Replica {
 
         if min(raft.commit, raft.match(of: mover)) >= floor.index {
             try raft.propose([LogRecord.floor(mover, floor).payload])
-        } else if tick < untilTick, isResponding(mover) {
+        } else if tick < untilTick {
             throw .configurationChangePending
         }
 
         // A member that is down moves without a floor, because its log does not differ from that of its copy.
         change.floor = .finished
-    }
-
-    private func isResponding(_ member: MemberID) -> Bool {
-        guard let known = progress.first(where: { $0.member == member })?.progress else { return false }
-        return known.recentlyActive || known.state == .replicate
     }
 }

@@ -13,7 +13,6 @@ extension ReplicaTurn {
     mutating func lead(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         actions.matchIndexes = Dictionary(uniqueKeysWithValues: replica.progress.map { ($0.member, $0.progress.match) })
         actions.recoveringMembers = replica.recoveringMembers
-        if hasPeers { replica.history.choice.storeBytes = stateMachine.store.numbers().liveBytes }
 
         guard isLeasePrimary, !view.isCorrupt else { return }
         revokeExpired(now: now, view, into: &actions)

@@ -70,6 +70,7 @@ package struct ReplicaTurn {
         nextRequestID = options.firstRequestID
         nextTick = now + options.tickNanoseconds
         published.leaderlessSince = now
+        replica.history.choice.storeBytes = { stateMachine.store.numbers().liveBytes }
         noteStarts()
     }
 

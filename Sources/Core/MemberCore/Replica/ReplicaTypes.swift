@@ -128,6 +128,8 @@ package struct ReplicaOptions: Sendable {
     package var forwardRetryTicks = 5
     /// After this many ticks proposals and reads that wait are dropped.
     package var heldTicksMax = 70
+    /// A move waits this many ticks for the mover to acknowledge its floor.
+    package var floorTicksMax = 20
     /// The limit of reads that wait for their index; more are refused.
     package var waitingReadsMax = 1 << 16
     /// After this many ticks without a response, a follower asks the leader for the read index again.

@@ -30,8 +30,8 @@ struct SnapshotChoice {
     }
 
     var logSizes: LogSizes
-    /// The approximate size of a snapshot.
-    var storeBytes = 0
+    /// Returns the approximate size of a snapshot, which a compaction can reduce at any moment.
+    var storeBytes: () -> Int = { 0 }
     private let missedBytesMin: Int
     private let electionTicks: UInt64
     private var leadsSince = Moment()
@@ -83,6 +83,6 @@ struct SnapshotChoice {
     }
 
     private func isCostly(after start: LogIndex, through end: LogIndex) -> Bool {
-        logSizes.bytes(after: start, through: end) >= max(missedBytesMin, Self.factor * storeBytes)
+        logSizes.bytes(after: start, through: end) >= max(missedBytesMin, Self.factor * storeBytes())
     }
 }

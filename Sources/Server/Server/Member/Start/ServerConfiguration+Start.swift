@@ -33,6 +33,8 @@ extension ServerConfiguration {
         options.replica.nonce = .random(in: 1...UInt64.max)
         // The replica holds a request for as long as a client's request takes to time out.
         options.replica.heldTicksMax = (5000 + 2 * electionMilliseconds) / heartbeatMilliseconds
+        // The move of a member that is down must still fit into the five seconds that etcdctl waits.
+        options.replica.floorTicksMax = max(1, 2000 / heartbeatMilliseconds)
 
         // The shortest lease must last longer than an election.
         options.leases.ttlSecondsMin = Int64((electionMilliseconds * 3 / 2 + 999) / 1000)
