@@ -152,7 +152,7 @@ extension ArgumentHelp {
 /// Lists the global options.
 struct OptionsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "options", abstract: "List the global options, which every command takes",
+        commandName: "options", abstract: "List the global options, such as endpoints and certificates",
         usage: "martletctl options",
         discussion: """
             The environment sets them as well: ETCDCTL_ENDPOINTS for --endpoints, and so on. If neither names an \

@@ -18,6 +18,7 @@ struct BackupCommand: ParsableCommand {
 struct BackupListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the time ranges that can be restored",
+        usage: "martletctl backup list LOCATION [<options>]",
         discussion: "The list is based only on file names. `backup verify` reads the files' contents. "
             + "--histories restores the newest state of each history, and needs space for it in TMPDIR.")
 
@@ -158,6 +159,7 @@ struct WalkOptions: ParsableArguments {
 struct BackupVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify", abstract: "Restore the backups into a temporary directory, and compare their hashes",
+        usage: "martletctl backup verify LOCATION [<options>]",
         discussion: "The command needs space for a temporary copy of the store in TMPDIR.")
 
     @OptionGroup var walk: WalkOptions
@@ -181,6 +183,7 @@ struct BackupVerifyCommand: ParsableCommand {
 struct BackupLogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log", abstract: "Show when keys were created, changed and deleted",
+        usage: "martletctl backup log LOCATION [<options>]",
         discussion: """
             Each line has the time, the revision, the kind of change and the key. To undo a change, restore the \
             revision before it. If a change was backed up only after a restart, its exact time is unknown, and its \

@@ -6,6 +6,7 @@ import MartletToolSupport
 struct BackupRemoveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove all backups of one history",
+        usage: "martletctl backup remove LOCATION --history ID [<options>]",
         discussion: """
             Name the history with --history; `backup list --histories` shows the IDs. Without --yes, the command only \
             prints what it would remove. A cluster that is still running restarts its backups with a new snapshot.

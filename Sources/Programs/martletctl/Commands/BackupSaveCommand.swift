@@ -14,6 +14,7 @@ import MartletTransport
 struct BackupSaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save a Martlet snapshot to a directory, verify it, and remove old ones",
+        usage: "martletctl backup save DIRECTORY [<options>]",
         discussion: """
             The command removes only snapshots that it has saved itself, either of this cluster's history or of one \
             that its restore has ended. A failed backup removes nothing, except that a full directory is pruned to the \

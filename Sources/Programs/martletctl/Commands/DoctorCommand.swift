@@ -11,6 +11,7 @@ import MartletToolSupport
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor", abstract: "Say what is wrong with a cluster or a data directory, and how to fix it",
+        usage: "martletctl doctor [<options>]",
         discussion: """
             The command changes no data. It exits with 1 if it has a critical finding or a warning. With -w json it \
             prints the findings for scripts. Without an endpoint it examines the service martlet of this host.

@@ -6,6 +6,7 @@ import RemoteStore
 struct DiffCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "diff", abstract: "Show what apply would change; exit code 1 if anything",
+        usage: "martletctl diff -f FILE [<options>]",
         discussion: "The exit code is 0 without a difference, and above 1 after any error.")
 
     @OptionGroup var manifests: ManifestOptions

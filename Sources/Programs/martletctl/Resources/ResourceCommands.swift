@@ -98,8 +98,14 @@ extension GlobalOptions {
     func withStore<Result: Sendable>(
         _ options: ResourceOptions, _ body: (ObjectStore, EtcdClient) async throws -> Result
     ) async throws -> Result {
+        try await withStore(prefix: options.storagePrefix, body)
+    }
+
+    func withStore<Result: Sendable>(
+        prefix: String, _ body: (ObjectStore, EtcdClient) async throws -> Result
+    ) async throws -> Result {
         try await session { client in
-            let store = ObjectStore(client: client, prefix: options.storagePrefix)
+            let store = ObjectStore(client: client, prefix: prefix)
             do { return try await body(store, client) } catch let error as ObjectStoreError {
                 if error.code == .notFound, let advice = await store.prefixAdvice() {
                     throw CommandError.failure("\(error)\n\(advice)")

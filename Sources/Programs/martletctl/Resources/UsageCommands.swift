@@ -14,6 +14,18 @@ struct UsageOptions: ParsableArguments {
     var sort = UsageOrder.bytes
 }
 
+/// The flags of the commands that cover every resource. Scripts may pass the two hidden ones, which have no effect.
+struct WholeStoreOptions: ParsableArguments {
+    @Option(name: [.customShort("n", allowingJoined: true), .long], help: .hidden)
+    var namespace: String?
+
+    @Option(help: .hidden)
+    var resource: String?
+
+    @Option(help: "The prefix of all keys of objects.")
+    var storagePrefix = "/registry"
+}
+
 enum UsageOrder: String, ExpressibleByArgument, CaseIterable {
     case bytes
     case keys
@@ -32,7 +44,7 @@ struct DuCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var usage: UsageOptions
-    @OptionGroup var options: ResourceOptions
+    @OptionGroup var options: WholeStoreOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -52,7 +64,7 @@ struct ResourceTopCommand: AsyncParsableCommand {
     var iterations = 0
 
     @OptionGroup var usage: UsageOptions
-    @OptionGroup var options: ResourceOptions
+    @OptionGroup var options: WholeStoreOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {

@@ -18,7 +18,7 @@ struct UsageTable {
 
     /// Prints a table after each interval. With 0 iterations, it continues until the process is interrupted.
     static func follow(
-        _ global: GlobalOptions, _ options: ResourceOptions, _ usage: UsageOptions, iterations: Int
+        _ global: GlobalOptions, _ options: WholeStoreOptions, _ usage: UsageOptions, iterations: Int
     ) async throws {
         let seconds = Double(max(0, usage.interval.nanoseconds)) / 1e9
         guard seconds > 0 || iterations == 1 else { throw CommandError.badArguments("top needs an --interval above 0") }
@@ -26,7 +26,7 @@ struct UsageTable {
             Output.error("Warning: --namespace and --resource have no effect here: the table covers the whole store")
         }
 
-        try await global.withStore(options) { store, client in
+        try await global.withStore(prefix: options.storagePrefix) { store, client in
             var round = 0
             while iterations == 0 || round < iterations {
                 let table = try await read(client, root: store.root, isExact: usage.exact, seconds: seconds)

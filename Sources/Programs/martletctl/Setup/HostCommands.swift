@@ -334,7 +334,8 @@ struct RecordServerCommand: AsyncParsableCommand {
         discussion: """
             The doctor's timer and k3s' unit run this command, so you do not need to. It also prevents k3s from \
             starting on SQLite if k3s loses Martlet's settings. It writes only what has changed.
-            """)
+            """,
+        shouldDisplay: false)
 
     @Flag(help: "k3s is about to start: if its version has risen, note this moment for `restore --before-upgrade`.")
     var beforeStart = false

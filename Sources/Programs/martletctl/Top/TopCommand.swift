@@ -27,7 +27,7 @@ struct TopCommand: AsyncParsableCommand {
     @Flag(help: "Show keys, bytes and writes by resource instead of members.")
     var keys = false
 
-    @OptionGroup var resources: ResourceOptions
+    @OptionGroup var resources: WholeStoreOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
