@@ -42,6 +42,14 @@ package final class ServerProcess: Sendable {
         package var tls: TLSConfiguration?
         /// True to signal the command's descendants too: see `ChildProcess.init`.
         package var hasOwnGroup = false
+        /// Further environment variables of the server.
+        package var environment: [String: String] = [:]
+        /// The name of the log file in `folder`.
+        package var logName = "log"
+        /// The file for standard error; nil for the log file.
+        package var errorsPath: String?
+        /// False if `command` or `environment` already has the member's name, URLs and data directory.
+        private var addsMemberFlags = true
 
         /// A member on free ports that starts a new cluster alone.
         package init(command: [String], folder: String, name: String = "default") throws(ProcessFailure) {
@@ -51,6 +59,18 @@ package final class ServerProcess: Sendable {
             dataDirectory = folder + "/data"
             clientPort = try FreePorts.next()
             peerPort = try FreePorts.next()
+        }
+
+        /// A member that the caller configures. Only `flags` are appended to `commandLine`, and the ports say where
+        /// that makes the member listen.
+        package init(commandLine: [String], folder: String, clientPort: Int, peerPort: Int) {
+            command = commandLine
+            self.folder = folder
+            self.clientPort = clientPort
+            self.peerPort = peerPort
+            name = "default"
+            dataDirectory = folder + "/data"
+            addsMemberFlags = false
         }
 
         /// The URL for clients.
@@ -63,6 +83,8 @@ package final class ServerProcess: Sendable {
         package var clusterEntry: String { "\(name)=\(peerURL)" }
 
         var arguments: [String] {
+            guard addsMemberFlags else { return command + flags }
+
             let member = ServerProcess.flags(
                 name: name, client: clientURL, peer: peerURL, listensAt: "http://127.0.0.1:\(peerPort)",
                 cluster: initialCluster.isEmpty ? nil : initialCluster)
@@ -106,7 +128,7 @@ package final class ServerProcess: Sendable {
     /// The exit code, or 128 plus the signal's number; nil until the process has exited.
     package var exitStatus: Int32? { child.withLock { $0?.exitStatus } }
 
-    package var logPath: String { settings.folder + "/log" }
+    package var logPath: String { settings.folder + "/" + settings.logName }
 
     /// The last lines of the log, for a failure's description.
     package var logTail: String {
@@ -119,10 +141,13 @@ package final class ServerProcess: Sendable {
         let settings = settings
         do {
             try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
-        } catch { throw ProcessFailure("cannot create \(settings.folder): \(error)") }
+        } catch {
+            throw ProcessFailure("cannot create \(settings.folder): \(error)")
+        }
 
         let process = try ChildProcess(
-            settings.arguments, output: logPath, errors: logPath, hasOwnGroup: settings.hasOwnGroup)
+            settings.arguments, environment: settings.environment, output: logPath,
+            errors: settings.errorsPath ?? logPath, hasOwnGroup: settings.hasOwnGroup)
         child.withLock { $0 = process }
     }
 
@@ -134,11 +159,26 @@ package final class ServerProcess: Sendable {
 
     /// Waits until the server serves a linearizable read. Throws if the process exits first.
     package func waitUntilServing(within limit: Duration = .seconds(120)) async throws(ProcessFailure) {
+        try await waitUntilServing(within: limit) { await self.servesRead() }
+    }
+
+    /// Waits until the log says that the server is ready, which needs no client certificate. Throws if the process
+    /// exits first.
+    package func waitUntilLogSaysReady(within limit: Duration) async throws(ProcessFailure) {
+        try await waitUntilServing(within: limit) {
+            strstr(Shell.read(self.logPath), "ready to serve client requests") != nil
+        }
+    }
+
+    /// Waits until `isServing` returns true. Throws if the process exits first.
+    package func waitUntilServing(
+        within limit: Duration, isServing: @Sendable () async -> Bool
+    ) async throws(ProcessFailure) {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {
             guard isRunning else { throw ProcessFailure("the server exited while starting\n\(logTail)") }
             if Task.isCancelled { throw ProcessFailure("cancelled while the server was starting") }
-            if await servesRead() { return }
+            if await isServing() { return }
             try? await Task.sleep(for: .milliseconds(10))
         }
 
@@ -168,17 +208,22 @@ package final class ServerProcess: Sendable {
 
     package func signal(_ number: Int32) { child.withLock { $0?.signal(number) } }
 
+    /// Waits until the process exits. Returns the exit status; nil if it still runs after `limit`, or has never run.
+    package func waitForExit(within limit: Duration) async -> Int32? {
+        await child.withLock { $0 }?.wait(atMost: limit)
+    }
+
     /// Kills the process with SIGKILL and waits until it is gone.
     package func killHard() async {
         signal(SIGKILL)
-        _ = await child.withLock { $0 }?.wait(atMost: .seconds(60))
+        _ = await waitForExit(within: .seconds(60))
     }
 
     /// Sends SIGTERM, and SIGKILL after `limit`. Returns the exit status; nil when the process had to be killed.
     @discardableResult
     package func terminate(within limit: Duration = .seconds(30)) async -> Int32? {
         signal(SIGTERM)
-        guard let status = await child.withLock({ $0 })?.wait(atMost: limit) else {
+        guard let status = await waitForExit(within: limit) else {
             await killHard()
             return nil
         }

@@ -14,10 +14,11 @@ extension Trait where Self == ConditionTrait {
     }
 }
 
-/// The paths of the programs that tests start. A test that lacks another project's program is skipped, except in CI.
+/// The paths of the binaries that tests start. A test that lacks another project's binary is skipped, except in CI.
 package enum Binaries {
     package static func martlet() throws -> String {
         if let folder = environment("MARTLET_BIN") { return try executable(folder + "/martlet", "MARTLET_BIN") }
+
         let beside = URL(fileURLWithPath: testBundlePath()).deletingLastPathComponent().path
         return try executable(beside + "/martlet", "MARTLET_BIN (unset; `make test-servers` sets it)")
     }
@@ -37,7 +38,7 @@ package enum Binaries {
         ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    /// A program of the reference release: `etcd`, `etcdctl` or `etcdutl`.
+    /// A binary of the reference release: `etcd`, `etcdctl` or `etcdutl`.
     package static func reference(_ name: String) throws -> String {
         guard let folder = environment("MARTLET_REFERENCE") else {
             try lack("needs etcd in MARTLET_REFERENCE")

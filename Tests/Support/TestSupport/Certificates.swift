@@ -1,7 +1,7 @@
 import Foundation
 import MartletServerProcesses
 
-/// A certificate authority and its certificates, which `openssl` creates in a folder.
+/// A certificate authority and its certificates, which `openssl` creates in a directory.
 package struct Certificates: Sendable {
     package let folder: TestDirectory
     package var authority: String { folder.path("ca.crt") }
@@ -23,6 +23,7 @@ package struct Certificates: Sendable {
         let extensions = folder.path(name + ".ext")
         let text = "subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage=serverAuth,clientAuth\n"
         try text.write(toFile: extensions, atomically: true, encoding: .utf8)
+
         let newKey = folder.path(name + ".newkey")
         let newCertificate = folder.path(name + ".newcrt")
         try await Self.openssl([
@@ -33,6 +34,7 @@ package struct Certificates: Sendable {
             "x509", "-req", "-in", request, "-CA", authority, "-CAkey", folder.path("ca.key"), "-set_serial",
             String(serial), "-days", "2", "-extfile", extensions, "-out", newCertificate,
         ])
+
         // Like in a rotation, each file is replaced as a whole.
         guard rename(newKey, key(name)) == 0, rename(newCertificate, certificate(name)) == 0 else {
             throw TestFailure("cannot rename a certificate")

@@ -38,6 +38,7 @@ package enum HTTPProbe {
         -> Response
     {
         guard let endpoint = Endpoint("http://127.0.0.1:\(port)") else { throw TestFailure("no port: \(port)") }
+
         let answer = try await HTTPClient.send(request, to: endpoint, timeout: .seconds(Int64(timeoutSeconds)))
         let headers = Dictionary(answer.headers.map { ($0.name, $0.value) }) { $1 }
         return Response(status: answer.status, headers: headers, body: answer.text)
@@ -61,12 +62,14 @@ package final class RawSocket: Sendable {
     package init(port: Int, timeoutSeconds: Int = 60, receiveBufferBytes: Int32? = nil) throws {
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { throw TestFailure("no socket: \(String(cString: strerror(errno)))") }
+
         if var size = receiveBufferBytes {
             setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<Int32>.size))
         }
         var timeout = timeval(tv_sec: timeoutSeconds, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
+
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = UInt16(port).bigEndian
@@ -76,6 +79,7 @@ package final class RawSocket: Sendable {
                 connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
         }
+
         // `deinit` closes the socket. It also runs if the initialiser throws after setting all properties.
         guard result == 0 else {
             throw TestFailure("cannot connect to port \(port): \(String(cString: strerror(errno)))")

@@ -26,7 +26,10 @@ package final class MachineShare: TestTrait, SuiteTrait, TestScoping {
     ) async throws {
         await Machine.shared.acquire(parts)
         defer { Machine.shared.release(parts) }
-        do { try await function() } catch let failure as ProcessFailure where failure.isMissingProgram {
+
+        do {
+            try await function()
+        } catch let failure as ProcessFailure where failure.isMissingProgram {
             try Binaries.lack(failure.description)
         }
     }
@@ -69,6 +72,7 @@ private final class Machine: Sendable {
             var granted: [CheckedContinuation<Void, Never>] = []
             let waiting = state.waiting
             state.waiting = []
+
             for one in waiting {
                 if one.parts <= state.free {
                     state.free -= one.parts
@@ -79,6 +83,7 @@ private final class Machine: Sendable {
             }
             return granted
         }
+
         for turn in granted { turn.resume() }
     }
 }

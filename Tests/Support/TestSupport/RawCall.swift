@@ -14,8 +14,9 @@ package final class RawCall: Sendable {
         throws
     {
         socket = try RawSocket(port: port, timeoutSeconds: timeoutSeconds, receiveBufferBytes: receiveBufferBytes)
+
         var bytes = Self.preface
-        // SETTINGS_INITIAL_WINDOW_SIZE (4)
+        // Setting 4 is SETTINGS_INITIAL_WINDOW_SIZE. The frames are SETTINGS, WINDOW_UPDATE, HEADERS and DATA.
         bytes += Self.frame(type: 4, flags: 0, stream: 0, [0, 4] + Self.bigEndian(Self.windowMax))
         bytes += Self.frame(type: 8, flags: 0, stream: 0, Self.bigEndian(Self.windowMax - 65_535))
         bytes += Self.frame(type: 1, flags: 4, stream: 1, Self.headers(path))
@@ -33,14 +34,19 @@ package final class RawCall: Sendable {
         var pending: [UInt8] = []
         var position = 0
         var dataBytes = 0
+
         while true {
             while pending.count - position >= 9 {
                 let length =
                     Int(pending[position]) << 16 | Int(pending[position + 1]) << 8 | Int(pending[position + 2])
-                let (type, flags) = (pending[position + 3], pending[position + 4])
+                let type = pending[position + 3]
+                let flags = pending[position + 4]
                 guard pending.count - position >= 9 + length else { break }
+
                 let payload = Array(pending[(position + 9)..<(position + 9 + min(length, 8))])
                 position += 9 + length
+
+                // The types are DATA (0), HEADERS (1), RST_STREAM (3), SETTINGS (4), PING (6) and GOAWAY (7).
                 switch type {
                 case 0: dataBytes += length
                 case 4 where flags & 1 == 0: try socket.send(Self.frame(type: 4, flags: 1, stream: 0, []))
@@ -48,8 +54,11 @@ package final class RawCall: Sendable {
                 case 3, 7: throw TestFailure("the server ended the call with frame type \(type)")
                 default: break
                 }
-                if type <= 1, flags & 1 == 1 { return dataBytes }
+
+                let endsStream = type <= 1 && flags & 1 == 1
+                if endsStream { return dataBytes }
             }
+
             pending.removeFirst(position)
             position = 0
             guard let part = socket.receive(atMost: 256 << 10) else { throw TestFailure("nothing came for too long") }

@@ -57,11 +57,13 @@ extension EtcdClient {
     ) async throws -> Etcdserverpb_TxnResponse {
         var request = Etcdserverpb_TxnRequest()
         request.compare = [Self.modCompare(key, expected)]
+
         var put = Etcdserverpb_RequestOp()
         put.requestPut.key = Data(key.utf8)
         put.requestPut.value = value
         request.success = [put]
         if getOnFailure { request.failure = [Self.getOperation(key)] }
+
         return try await txn(request)
     }
 
@@ -69,10 +71,12 @@ extension EtcdClient {
     package func optimisticDelete(_ key: String, expected: Int64) async throws -> Etcdserverpb_TxnResponse {
         var request = Etcdserverpb_TxnRequest()
         request.compare = [Self.modCompare(key, expected)]
+
         var delete = Etcdserverpb_RequestOp()
         delete.requestDeleteRange.key = Data(key.utf8)
         request.success = [delete]
         request.failure = [Self.getOperation(key)]
+
         return try await txn(request)
     }
 
@@ -95,6 +99,7 @@ extension EtcdClient {
     @discardableResult
     package func fill(_ prefix: String, count: Int, value: Data) async throws -> Int64 {
         var revision: Int64 = 0
+
         // The size keeps a transaction below the limits for operations and bytes.
         let batch = max(1, min(100, (1 << 20) / max(value.count, 1)))
         for start in stride(from: 0, to: count, by: batch) {
@@ -107,6 +112,7 @@ extension EtcdClient {
             }
             revision = try await txn(request).header.revision
         }
+
         return revision
     }
 
@@ -135,7 +141,11 @@ extension EtcdClient {
 package func failure(isolation: isolated (any Actor)? = #isolation, of body: () async throws -> Void) async
     -> ClientError?
 {
-    do { try await body() } catch { return error as? ClientError ?? ClientError(.unknown, "\(error)") }
+    do {
+        try await body()
+    } catch {
+        return error as? ClientError ?? ClientError(.unknown, "\(error)")
+    }
     return nil
 }
 

@@ -10,10 +10,12 @@ package final class ReservedPort: Sendable {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         var one: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
+
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_addr.s_addr = UInt32(INADDR_LOOPBACK).bigEndian
         var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+
         let isBound = withUnsafeMutablePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
                 bind(descriptor, address, size) == 0 && getsockname(descriptor, address, &size) == 0
@@ -24,6 +26,7 @@ package final class ReservedPort: Sendable {
             close(descriptor)
             throw TestFailure("no port could be bound: \(reason)")
         }
+
         self.descriptor = descriptor
         number = Int(UInt16(bigEndian: address.sin_port))
     }

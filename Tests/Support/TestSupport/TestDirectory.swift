@@ -1,6 +1,6 @@
 import Foundation
 
-/// A folder of its own for one test. It stays until `remove`, so that the files of a failed test can be read.
+/// A directory of its own for one test. It stays until `remove`, so that the files of a failed test can be read.
 package struct TestDirectory: Sendable {
     package let root: String
 

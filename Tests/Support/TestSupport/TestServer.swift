@@ -1,11 +1,10 @@
 package import Foundation
 package import MartletClient
 package import MartletServerProcesses
-import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 
-/// A server process, Martlet or etcd, with its own data directory and ports. It can be killed and started again.
+/// A `ServerProcess` of Martlet or etcd in a test's own directory, with the clients and probes that tests need.
 package final class TestServer: Sendable {
     package enum Kind: String, Sendable, CaseIterable {
         case martlet
@@ -17,20 +16,20 @@ package final class TestServer: Sendable {
     package let clientPort: Int
     package let peerPort: Int
     private let scheme: String
-    private let arguments: [String]
-    private let environment: [String: String]
-    private let child = NIOLockedValueBox<ChildProcess?>(nil)
+    private let process: ServerProcess
 
-    /// Prepares a server that forms a cluster by itself; `start` runs it. `dataFolder` is the folder of the data
-    /// directory, by default the server's folder. `wrapper` is a command that runs the server.
+    /// Prepares a server that forms a cluster by itself; `start` runs it. `dataFolder` is the directory of the data
+    /// directory, by default the server's directory. `wrapper` is a command that runs the server.
     package convenience init(
         _ kind: Kind, _ extra: [String] = [], scheme: String = "http", dataFolder: String? = nil,
         environment: [String: String] = [:], wrapper: [String] = []
     ) throws {
         let folder = try TestDirectory(kind.rawValue)
-        let (clientPort, peerPort) = (try FreePorts.next(), try FreePorts.next())
+        let clientPort = try FreePorts.next()
+        let peerPort = try FreePorts.next()
         let peer = "http://127.0.0.1:\(peerPort)"
         let client = "\(scheme)://127.0.0.1:\(clientPort)"
+
         try self.init(
             kind, folder: folder, clientPort: clientPort, peerPort: peerPort, scheme: scheme,
             arguments: ServerProcess.flags(name: "default", client: client, peer: peer) + [
@@ -49,12 +48,24 @@ package final class TestServer: Sendable {
         self.clientPort = clientPort
         self.peerPort = peerPort
         self.scheme = scheme
-        // A small machine would get one event loop, which hides faults between loops. The system's tests have that default.
-        self.environment = environment.merging(kind == .martlet ? ["ETCD_EVENT_LOOPS": "2"] : [:]) { own, _ in own }
-        self.arguments = wrapper + [kind == .martlet ? try Binaries.martlet() : try Binaries.etcd()] + arguments
+
+        let binary =
+            switch kind {
+            case .martlet: try Binaries.martlet()
+            case .etcd: try Binaries.etcd()
+            }
+        var settings = ServerProcess.Settings(
+            commandLine: wrapper + [binary] + arguments, folder: folder.root, clientPort: clientPort, peerPort: peerPort
+        )
+        settings.environment = environment
+
+        // A small machine would get one event loop, which hides faults between loops. The system's tests have that
+        // default.
+        if kind == .martlet, environment["ETCD_EVENT_LOOPS"] == nil { settings.environment["ETCD_EVENT_LOOPS"] = "2" }
+        process = ServerProcess(settings)
     }
 
-    /// Starts a server and waits until it answers.
+    /// Starts a server and waits until it serves.
     package static func started(_ kind: Kind = .martlet, _ extra: [String] = []) async throws -> TestServer {
         let server = try TestServer(kind, extra)
         try await server.start()
@@ -62,16 +73,16 @@ package final class TestServer: Sendable {
     }
 
     package var endpoint: String { "\(scheme)://127.0.0.1:\(clientPort)" }
-    package var logPath: String { folder.path("log") }
-    package var pid: pid_t { child.withLockedValue { $0?.pid ?? 0 } }
-    package var isRunning: Bool { child.withLockedValue { $0.map { $0.exitStatus == nil } ?? false } }
+    package var logPath: String { process.logPath }
+    package var pid: pid_t { process.pid }
+    package var isRunning: Bool { process.isRunning }
 
     /// Starts the process without waiting until it serves. `more` has additional arguments. `errors` is the file for
     /// standard error, by default the log.
     package func launch(_ more: [String] = [], errors: String? = nil) throws {
-        let process = try ChildProcess(
-            arguments + more, environment: environment, output: logPath, errors: errors ?? logPath)
-        child.withLockedValue { $0 = process }
+        process.settings.flags = more
+        process.settings.errorsPath = errors
+        try process.launch()
     }
 
     /// Starts the process and waits until it serves.
@@ -80,41 +91,30 @@ package final class TestServer: Sendable {
         try await waitUntilServing(within: limit)
     }
 
-    /// Waits until a linearizable read over plain text succeeds. Call `launch` first.
+    /// Waits until `/health` succeeds, or with TLS until the log says that the server is ready. Call `launch` first.
     package func waitUntilServing(within limit: Duration = .seconds(60)) async throws {
-        let deadline = ContinuousClock.now + limit
-        while ContinuousClock.now < deadline {
-            guard isRunning else { throw TestFailure("\(kind) ended while starting\n\(logTail)") }
-            if scheme != "http" {
-                if logText.contains("ready to serve client requests") { return }
-            } else if let answer = try? await HTTPProbe.get(port: clientPort, "/health", timeoutSeconds: 5),
-                answer.status == 200
-            {
-                return
-            }
-            try await Task.sleep(for: .milliseconds(10))
+        guard scheme == "http" else { return try await process.waitUntilLogSaysReady(within: limit) }
+
+        try await process.waitUntilServing(within: limit) {
+            let response = try? await HTTPProbe.get(port: self.clientPort, "/health", timeoutSeconds: 5)
+            return response?.status == 200
         }
-        throw TestFailure("\(kind) did not serve within \(limit)\n\(logTail)")
     }
 
     /// Kills the process with SIGKILL and waits until it is gone. This takes longer if it is syncing to a slow disk.
-    package func killHard() async {
-        guard let process = child.withLockedValue({ $0 }) else { return }
-        process.signal(SIGKILL)
-        _ = await process.wait(atMost: .seconds(60))
-    }
+    package func killHard() async { await process.killHard() }
 
     /// Sends SIGTERM and waits. Returns the exit status, or nil if the process still runs after `limit`.
     @discardableResult
     package func terminate(within limit: Duration = .seconds(60)) async -> Int32? {
-        guard let process = child.withLockedValue({ $0 }) else { return nil }
         process.signal(SIGTERM)
-        return await process.wait(atMost: limit)
+        return await process.waitForExit(within: limit)
     }
 
     /// After SIGSTOP, returns when all threads have stopped. On a busy machine they run on for a while.
     package func signal(_ number: Int32) {
-        child.withLockedValue { $0?.signal(number) }
+        process.signal(number)
+
         let deadline = ContinuousClock.now + .seconds(10)
         while number == SIGSTOP, hasRunningThreads, ContinuousClock.now < deadline { usleep(1000) }
     }
@@ -128,9 +128,9 @@ package final class TestServer: Sendable {
         }
     }
 
-    /// Waits until the process ends by itself. Returns the exit status, or nil if the process still runs after `limit`.
+    /// Waits until the process exits by itself. Returns the exit status, or nil if it still runs after `limit`.
     package func waitForEnd(within limit: Duration) async -> Int32? {
-        await child.withLockedValue { $0 }?.wait(atMost: limit)
+        await process.waitForExit(within: limit)
     }
 
     package var logText: String { Shell.read(logPath) }
@@ -143,11 +143,8 @@ package final class TestServer: Sendable {
         }
     }
 
-    /// Ends the process and removes its files.
-    package func discard() async {
-        await killHard()
-        folder.remove()
-    }
+    /// Kills the process and removes its files.
+    package func discard() async { await process.discard() }
 
     /// A value of `/proc/PID/status` in bytes, such as `VmRSS` or `RssAnon`.
     package func memory(_ name: String) -> Int {
@@ -169,6 +166,7 @@ package final class TestServer: Sendable {
         timeoutSeconds: Int64 = 60, user: String? = nil, password: String = ""
     ) throws -> EtcdClient {
         guard let endpoint = Endpoint(endpoint) else { throw TestFailure("no endpoint: \(endpoint)") }
+
         var configuration = EtcdClient.Configuration(endpoints: [endpoint])
         configuration.requestTimeout = .seconds(timeoutSeconds)
         configuration.credentials = user.map { .init(user: $0, password: password) }
@@ -188,7 +186,7 @@ package final class TestServer: Sendable {
     }
 }
 
-/// Runs `body` with a started server, and ends the server afterwards. If `body` fails, the files stay, and their path
+/// Runs `body` with a started server, and kills the server afterwards. If `body` fails, the files stay, and their path
 /// is printed.
 package func withServer<T: Sendable>(
     _ kind: TestServer.Kind = .martlet, _ extra: [String] = [],

@@ -9,7 +9,7 @@ final class ManagedHost {
     var binary: String?
     private let folder: TestDirectory
     private var port: Int
-    private var process: ChildProcess?
+    private var process: ServerProcess?
     private var starts = 0
 
     init(_ name: String) throws {
@@ -33,11 +33,13 @@ final class ManagedHost {
 
     private func environment() throws -> [String: String] {
         guard FileManager.default.fileExists(atPath: path("clock")) else { return [:] }
+
         let libraries = try FileManager.default.contentsOfDirectory(atPath: "/usr/lib")
             .map { "/usr/lib/\($0)/faketime/libfaketimeMT.so.1" }
         guard let library = libraries.first(where: FileManager.default.fileExists(atPath:)) else {
             throw TestFailure("libfaketime is not installed")
         }
+
         return [
             "LD_PRELOAD": library, "FAKETIME_TIMESTAMP_FILE": path("clock"), "FAKETIME_CACHE_DURATION": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1",
@@ -45,27 +47,35 @@ final class ManagedHost {
     }
 
     func launch(_ arguments: [String], scheme: String = "https") throws {
-        let (client, peer) = (scheme + clientURL.dropFirst(5), scheme + peerURL.dropFirst(5))
+        let client = scheme + clientURL.dropFirst(5)
+        let peer = scheme + peerURL.dropFirst(5)
         let own = [
             "--name", name, "--data-dir", data, "--listen-client-urls", client, "--advertise-client-urls", client,
             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
         ]
-        starts += 1
-        process = try ChildProcess(
-            [try binary ?? Binaries.martlet()] + own + arguments, environment: try environment(),
-            output: path("log-\(starts)"), errors: path("log-\(starts)"))
+
+        try launchProcess([try binary ?? Binaries.martlet()] + own + arguments)
     }
 
     /// Starts the member with the flags of a store-only container.
     func launchContainer(_ code: String, _ arguments: String...) throws {
-        starts += 1
-        process = try ChildProcess(
-            [try Binaries.martlet(), "--data-dir", data, "--store-only", "127.0.0.1:\(port + 1)", "--join", code]
-                + arguments, environment: try environment(), output: path("log-\(starts)"),
-            errors: path("log-\(starts)"))
+        let own = ["--data-dir", data, "--store-only", "127.0.0.1:\(port + 1)", "--join", code]
+        try launchProcess([try Binaries.martlet()] + own + arguments)
     }
 
-    var isRunning: Bool { process != nil && process?.exitStatus == nil }
+    private func launchProcess(_ commandLine: [String]) throws {
+        starts += 1
+        var settings = ServerProcess.Settings(
+            commandLine: commandLine, folder: folder.root, clientPort: port, peerPort: port + 1)
+        settings.environment = try environment()
+        settings.logName = "log-\(starts)"
+
+        let server = ServerProcess(settings)
+        try server.launch()
+        process = server
+    }
+
+    var isRunning: Bool { process?.isRunning ?? false }
 
     /// Starts the member and waits until it serves.
     func start(_ arguments: String..., scheme: String = "https") async throws {
@@ -74,10 +84,8 @@ final class ManagedHost {
     }
 
     func waitUntilServing() async throws {
-        try await eventually("\(name) serves") {
-            guard process?.exitStatus == nil else { throw TestFailure("\(name) has ended\n\(log)") }
-            return log.contains("ready to serve client requests")
-        }
+        guard let process else { throw TestFailure("\(name) is not launched") }
+        try await process.waitUntilLogSaysReady(within: .seconds(60))
     }
 
     /// Waits until the member has joined, votes, and has made the administrator's files.
@@ -86,13 +94,14 @@ final class ManagedHost {
         try await eventually("\(name) has the CA") { FileManager.default.fileExists(atPath: data + "/pki/ca.crt") }
     }
 
-    /// Starts the member, waits for its end, and returns its log.
+    /// Starts the member, waits until it exits, and returns its log.
     func refusal(_ arguments: String...) async throws -> String {
         try launch(arguments)
-        guard await process?.wait(atMost: .seconds(60)) != nil else { throw TestFailure("\(name) runs\n\(log)") }
+        guard await process?.waitForExit(within: .seconds(60)) != nil else { throw TestFailure("\(name) runs\n\(log)") }
         return log
     }
 
+    /// Kills the member by releasing its process.
     func kill() { process = nil }
 
     /// Stops the member with SIGTERM, so that it stores all that it has applied.
@@ -145,10 +154,11 @@ final class ManagedHost {
         return result.output.split(separator: "\n").map(String.init)
     }
 
-    /// Makes a gRPC call with an empty message. The output has the answer's headers. `root` is a file of the member.
+    /// Makes a gRPC call with an empty message. The output has the response's headers. `root` is a file of the member.
     func call(_ url: String, root: String, as identity: (String, String)?) async throws -> Shell.Result {
         try Data(count: 5).write(to: URL(fileURLWithPath: path("empty-message")))
         let files = identity.map { ["--cert", $0.0, "--key", $0.1] } ?? []
+
         return try await Shell.run(
             [
                 "curl", "-sSi", "--http2", "--noproxy", "*", "--cacert", data + "/member/pki/" + root, "-H",
