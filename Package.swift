@@ -537,7 +537,7 @@ let package = Package(
                 "MartletBackups", "MartletClient", "MartletConsole", "MartletDataTransfer", "MartletDiagnosis",
                 "MartletEtcdAPI", "MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletRepository",
                 "MartletServer", "MartletServerProcesses", "MartletStateMachine", "MartletTestSupport",
-                "MartletTransport", "MartletWire", concurrencyHelpers, nio, posix, protobuf,
+                "MartletTransport", "MartletWire", "RemoteStore", concurrencyHelpers, nio, posix, protobuf,
             ]),
         tests(
             "ReleaseTests", in: "Network",

@@ -1,5 +1,6 @@
 import Foundation
 import MartletBackups
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 
@@ -7,7 +8,7 @@ func fileNames(in folder: String) -> [String] {
     ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).sorted()
 }
 
-/// The chains in a folder, as far as the names tell.
+/// The chains in a directory, as far as the names tell.
 func backupChains(in folder: String) -> [BackupChain] {
     BackupChain.group(fileNames(in: folder).compactMap { BackupName($0) })
 }
@@ -16,7 +17,7 @@ func randomData(count: Int) throws -> Data {
     try FileHandle(forReadingAtPath: "/dev/urandom")?.read(upToCount: count) ?? Data()
 }
 
-/// Waits until a revision can be restored from the newest chain in a folder.
+/// Waits until a revision can be restored from the newest chain in a directory.
 func waitForBackup(of revision: Int64, in folder: String) async throws {
     try await eventually("revision \(revision) is backed up") {
         backupChains(in: folder).last?.spans.last?.end.revision ?? 0 >= revision
@@ -40,7 +41,7 @@ struct MockBucket {
     let folder: TestDirectory
     let port: Int
 
-    /// The folder with the objects.
+    /// The directory with the objects.
     var objects: String { folder.path("b") }
     var endpoint: String { "http://127.0.0.1:\(port)" }
     var requests: String { Shell.read(folder.path("requests")) }
@@ -49,13 +50,15 @@ struct MockBucket {
 
     static func run(_ body: (MockBucket) async throws -> Void) async throws {
         let bucket = MockBucket(folder: try TestDirectory("s3"), port: try FreePorts.next())
-        let script = URL(fileURLWithPath: #filePath + "/../../../Mocks/s3.py").standardized.path
+        let script = Repository.path("Tests/Support/Mocks/s3.py")
         let log = bucket.folder.path("log")
         let process = try ChildProcess(
             ["python3", script, "\(bucket.port)", bucket.folder.root], output: log, errors: log)
         defer { process.signal(SIGKILL) }
+
         try bucket.write("keys", "[default]\naws_access_key_id = first\naws_secret_access_key = s\n")
         try await eventually("the mock listens") { fileNames(in: bucket.folder.root).contains("requests") }
+
         try await body(bucket)
         bucket.folder.remove()
     }

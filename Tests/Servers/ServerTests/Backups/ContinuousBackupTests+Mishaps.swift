@@ -13,7 +13,7 @@ extension ServerTests.ContinuousBackupTests {
         case restart, crash, unsetClock, slowClock, rightClock, emptyStart, swappedPlace, hole, fullPlace, otherCluster
     }
 
-    /// The newest state of a history, and the folder that must have it.
+    /// The newest state of a history, and the directory that must have it.
     private struct Kept {
         let history: String
         var folder: String
@@ -38,12 +38,14 @@ extension ServerTests.ContinuousBackupTests {
             var kept: [Kept] = []
             try await place.server.start()
             try await work(on: place.server, &lives[0], &kept, place, &random)
+
             for mishap in Mishap.allCases.shuffled(using: &random) {
                 try await cause(mishap, place, &kept)
                 if mishap == .emptyStart { lives[0] = Life() }
                 for (number, server) in place.servers.enumerated() where server.isRunning {
                     try await work(on: server, &lives[number], &kept, place, &random)
                 }
+
                 for one in kept {
                     let found = try restored(.newest, from: one.folder, history: one.history, warn: { _ in })
                     try #require(found == one.state, "history \(one.history) after \(mishap)")
@@ -62,11 +64,13 @@ extension ServerTests.ContinuousBackupTests {
                 hash: try await client.hashKV().hash, leaseCount: life.leases.count,
                 roleCount: try await client.roleList().roles.count)
         }
+
         try await server.waitForNoLag()
         if life.history == nil {
             let histories = backupChains(in: place.path).compactMap { $0.history?.hex(width: 16) }
             life.history = histories.first { history in !kept.contains { $0.history == history } }
         }
+
         let history = try #require(life.history)
         kept.removeAll { $0.history == history && $0.folder == place.path }
         kept.append(Kept(history: history, folder: place.path, state: state))
@@ -85,7 +89,7 @@ extension ServerTests.ContinuousBackupTests {
         case .rightClock: try place.set("clock")
         case .otherCluster: try await place.servers[1].start()
         case .swappedPlace, .hole:
-            // The members rest, so that no file is half written.
+            // The members are suspended, so that no file is half written.
             for server in running { server.signal(SIGSTOP) }
             let away = place.folder.path("\(mishap)")
             try FileManager.default.moveItem(atPath: place.path, toPath: away)
@@ -94,6 +98,7 @@ extension ServerTests.ContinuousBackupTests {
             for name in fileNames(in: away) where mishap == .hole && name.hasSuffix(".changes") {
                 try FileManager.default.copyItem(atPath: "\(away)/\(name)", toPath: "\(place.path)/\(name)")
             }
+
             for server in running { server.signal(SIGCONT) }
             try await eventually("each cluster has mended the place") {
                 Set(backupChains(in: place.path).filter { !$0.snapshots.isEmpty }.map(\.history)).count == running.count

@@ -1,14 +1,16 @@
 import Foundation
 import MartletBackups
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 
-/// A folder for backups, and servers whose clock and whose writes there a test can spoil. See `Tests/Support/Shims/bad-place.c`.
+/// A directory for backups, and servers whose clock and whose writes there a test can spoil. See
+/// `Tests/Support/Shims/bad-place.c`.
 struct FaultyLocation {
     private static let library = Task<String, any Error> {
-        // The folder is not removed, because processes that outlive this program may still load the library.
+        // The directory is not removed, because processes that outlive this program may still load the library.
         let library = try TestDirectory("bad-place").path("faults.so")
-        let source = URL(fileURLWithPath: #filePath + "/../../../bad-place.c").standardized.path
+        let source = Repository.path("Tests/Support/Shims/bad-place.c")
         let result = try await Shell.run(["clang", "-shared", "-fPIC", "-o", library, source, "-ldl"])
         guard result.exitStatus == 0 else { throw TestFailure(result.errors) }
         return library
@@ -29,10 +31,14 @@ struct FaultyLocation {
         let servers = try (0..<count).map { _ in
             try TestServer(.martlet, ["--backup-to", folder.path("place")] + flags, environment: environment)
         }
-        do { try await body(FaultyLocation(folder: folder, servers: servers, environment: environment)) } catch {
+
+        do {
+            try await body(FaultyLocation(folder: folder, servers: servers, environment: environment))
+        } catch {
             for server in servers { await server.killHard() }
             throw TestFailure("\(error)\n\(fileNames(in: folder.path("place")))\n\(servers[0].logTail)")
         }
+
         for server in servers { await server.discard() }
         folder.remove()
     }

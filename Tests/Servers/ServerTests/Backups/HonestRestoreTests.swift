@@ -8,6 +8,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// A restore warns before it gives up data, and a member notices damage to its backups.
     @Suite("what a restore gives up, and what a backup notices") struct HonestRestoreTests {
         private let continuous = ["--backup-changes-interval=100ms"]
 
@@ -27,19 +28,22 @@ extension ServerTests {
 
         @Test func staleLocationIsWarnedOfAndAFreshOneIsNot() async throws {
             try await FaultyLocation.run(continuous) { place in
-                let (server, stale) = (place.server, place.folder.path("stale"))
+                let server = place.server
+                let stale = place.folder.path("stale")
                 try await server.start()
                 try await waitForBackup(of: try await put(server), in: place.path)
                 try FileManager.default.copyItem(atPath: place.path, toPath: stale)
                 try await put(server, count: 5)
                 await server.terminate()
+
                 let copy = place.folder.path("copy")
                 try #require(try await Shell.run(["cp", "-a", server.folder.path("data"), copy]).exitStatus == 0)
                 let fresh = try await Tool.run(["snapshot", "restore", place.path, "--replace", "--data-dir", copy])
                 #expect(fresh.errors == "Replaced revision 7 by revision 7 of the backup\n")
+
                 let errors = try await replace(server, from: stale).errors
-                #expect(
-                    errors.contains("Replaced revision 7 by revision 2 ") && errors.contains("is behind"), "\(errors)")
+                #expect(errors.contains("Replaced revision 7 by revision 2 "), "\(errors)")
+                #expect(errors.contains("is behind"), "\(errors)")
             }
         }
 
@@ -52,13 +56,19 @@ extension ServerTests {
                     try await put(server, count: count)
                     await server.terminate()
                 }
+
                 let own = try #require(backupChains(in: place.path).first?.history).hex(width: 16)
                 let refusal = try await replace(place.server, from: place.path)
-                #expect(refusal.exitStatus == 1 && refusal.errors.contains("belongs to history \(own)"), "\(refusal)")
-                #expect(
-                    ["; members ", "; 2 keys", "; 5 keys"].allSatisfy { refusal.errors.contains($0) }, "\(refusal)")
+                #expect(refusal.exitStatus == 1, "\(refusal)")
+                #expect(refusal.errors.contains("belongs to history \(own)"), "\(refusal)")
+                for text in ["; members ", "; 2 keys", "; 5 keys"] {
+                    #expect(refusal.errors.contains(text), "\(refusal)")
+                }
+
                 let list = try await Tool.succeed(["backup", "list", place.path, "--histories", "-w", "json"])
-                #expect(list.contains(#""keys":2,"#) && list.contains(#""keys":5,"#), "\(list)")
+                #expect(list.contains(#""keys":2,"#), "\(list)")
+                #expect(list.contains(#""keys":5,"#), "\(list)")
+
                 #expect(try await replace(place.server, from: place.path, "--history", own).exitStatus == 0)
                 // The restored store has no backups yet, and still knows where it belongs.
                 #expect(try await replace(place.server, from: place.path).exitStatus == 1)
@@ -74,15 +84,21 @@ extension ServerTests {
                     try await place.server.waitForNoLag()
                     try await put(place.server, count: count)
                     await place.server.terminate()
+
                     guard count == 5 else { continue }
                     try FileManager.default.moveItem(atPath: place.path, toPath: foreign)
                     try place.server.loseData()
                 }
+
                 let own = try await replace(place.server, from: place.path, "--to-revision", "2")
-                #expect(own.exitStatus == 0 && !own.errors.contains("Warning"), "\(own)")
+                #expect(own.exitStatus == 0, "\(own)")
+                #expect(!own.errors.contains("Warning"), "\(own)")
+
                 let other = try await replace(place.server, from: foreign, "--to-revision", "5")
-                #expect(other.exitStatus == 0 && other.errors.contains("the data to replace belongs to"), "\(other)")
-                // The data are of that cluster now.
+                #expect(other.exitStatus == 0, "\(other)")
+                #expect(other.errors.contains("the data to replace belongs to"), "\(other)")
+
+                // The data is of that cluster now.
                 #expect(try await !replace(place.server, from: foreign).errors.contains("belongs to"))
                 #expect(try await replace(place.server, from: place.path).errors.contains("belongs to"))
             }
@@ -96,14 +112,18 @@ extension ServerTests {
                     try await waitForBackup(of: try await put(place.server, count: count), in: place.path)
                 }
                 await place.server.terminate()
+
                 let list = ["backup", "list", place.path, "--histories", "-w", "json"]
                 let sound = try await Tool.run(list)
-                #expect(sound.output.contains(#""keys":3,"#) && sound.errors.isEmpty, "\(sound)")
+                #expect(sound.output.contains(#""keys":3,"#), "\(sound)")
+                #expect(sound.errors.isEmpty, "\(sound)")
+
                 let piece = try #require(
                     backupChains(in: place.path)[0].incrementalFiles.first { $0.end.revision == 2 })
                 try #require(truncate("\(place.path)/\(piece.text)", 30) == 0)
                 let cut = try await Tool.run(list)
-                #expect(!cut.output.contains("keys") && cut.output.contains("members"), "\(cut)")
+                #expect(!cut.output.contains("keys"), "\(cut)")
+                #expect(cut.output.contains("members"), "\(cut)")
                 #expect(cut.errors.contains("were not counted: \(piece.text)"), "\(cut)")
             }
         }
@@ -119,6 +139,7 @@ extension ServerTests {
                 }
                 try await waitForBackup(of: revision, in: place.path)
                 await place.server.terminate()
+
                 let disk = try await SmallDisk(megabytes: 6)
                 let commands = [
                     (["backup", "verify", place.path], disk.folder.root),
@@ -126,14 +147,17 @@ extension ServerTests {
                     (["backup", "list", place.path, "--histories"], disk.folder.root),
                     (["snapshot", "restore", place.path, "--data-dir", disk.folder.path("data")], place.folder.root),
                 ]
+
                 for (words, scratch) in commands {
                     let errors = try await Shell.run(
                         [try Binaries.martlet() + "ctl"] + words, environment: ["TMPDIR": scratch]
                     ).errors
                     #expect(
                         errors.contains("the disk of \(disk.folder.root) has too little space"), "\(words): \(errors)")
-                    #expect(!errors.contains("problem") && fileNames(in: disk.folder.root).isEmpty, "\(errors)")
+                    #expect(!errors.contains("problem"), "\(errors)")
+                    #expect(fileNames(in: disk.folder.root).isEmpty, "\(errors)")
                 }
+
                 try await disk.remove()
             }
         }
@@ -145,8 +169,10 @@ extension ServerTests {
                 try await waitForBackup(of: try await put(place.server), in: place.path)
                 try await place.server.waitForNoLag()
                 await place.server.terminate()
+
                 try place.set("hangs")
-                let (wal, log) = (place.path + "/wal", place.folder.path("log"))
+                let wal = place.path + "/wal"
+                let log = place.folder.path("log")
                 let process = try ChildProcess(
                     [
                         try Binaries.martlet() + "ctl", "snapshot", "restore", place.path, "--replace", "--data-dir",
@@ -155,6 +181,7 @@ extension ServerTests {
                 defer { process.signal(SIGKILL) }
                 try await eventually("the log is written") { fileNames(in: place.folder.root).contains("waiting") }
                 try #require(!fileNames(in: wal + "/restore-log.new").isEmpty)
+
                 process.signal(SIGTERM)
                 try await eventually("the log is gone") { fileNames(in: wal).isEmpty }
             }
@@ -166,6 +193,7 @@ extension ServerTests {
                 try await members.start()
                 try await put(members.servers[0])
                 try await Tool.succeed(["--endpoints", members.servers[0].endpoint, "snapshot", "save", file])
+
                 func alone(_ number: Int) -> [String] {
                     let own = "m\(number + 1)=http://127.0.0.1:\(members.servers[number].peerPort)"
                     return [
@@ -173,11 +201,14 @@ extension ServerTests {
                         "--initial-cluster", own,
                     ]
                 }
+
                 await members.servers[0].terminate()
                 let before = fileNames(in: members.dataDirectory(0))
                 let refusal = try await Tool.run(alone(0))
-                #expect(refusal.exitStatus == 1 && refusal.errors.contains("still respond: m2 at"), "\(refusal)")
+                #expect(refusal.exitStatus == 1, "\(refusal)")
+                #expect(refusal.errors.contains("still respond: m2 at"), "\(refusal)")
                 #expect(fileNames(in: members.dataDirectory(0)) == before)
+
                 try await Tool.succeed(alone(0) + ["--ignore-running-members"])
                 await members.servers[1].terminate()
                 try await Tool.succeed(alone(1))
@@ -191,6 +222,7 @@ extension ServerTests {
                 try await server.waitForNoLag()
                 for _ in 0..<2 { try await waitForBackup(of: try await put(server), in: place.path) }
                 try await server.waitForNoLag()
+
                 try place.set("room")
                 let piece = try #require(
                     backupChains(in: place.path)[0].incrementalFiles.first { $0.end.revision == 2 })
@@ -199,12 +231,14 @@ extension ServerTests {
                     fileNames(in: server.folder.path("data/member")).contains("backup-lag")
                 }
                 let lag = try await server.backupMetric("lag_seconds")
+
                 await server.killHard()
                 try await server.start()
                 try await eventually("the member leads") {
                     try await server.backupMetric("changes_interval_seconds") > 0
                 }
                 #expect(try await server.backupMetric("lag_seconds") >= lag)
+
                 try place.end("room")
                 try await server.waitForNoLag()
                 await server.terminate()
@@ -224,12 +258,15 @@ extension ServerTests {
                 }
                 try await waitForBackup(of: revision, in: place.path)
                 await server.terminate()
-                let (tool, target) = (try Binaries.martlet() + "ctl", place.folder.path("target"))
+
+                let tool = try Binaries.martlet() + "ctl"
+                let target = place.folder.path("target")
                 let script = #"trap '' XFSZ; ulimit -f 4096; exec "$0" snapshot restore "$1" --data-dir "$2""#
                 let errors = try await Shell.run(["bash", "-c", script, tool, place.path, target]).errors
-                #expect(errors.contains("the disk of") && !errors.contains("--to-revision"), "\(errors)")
+                #expect(errors.contains("the disk of"), "\(errors)")
+                #expect(!errors.contains("--to-revision"), "\(errors)")
 
-                // The library holds the writes to a folder of that name, here those of the new store.
+                // The library holds the writes to a directory of that name, here those of the new store.
                 try place.set("hangs")
                 let held = place.path + "/data"
                 let log = place.folder.path("log")
@@ -240,6 +277,7 @@ extension ServerTests {
                 defer { process.signal(SIGKILL) }
                 try await eventually("the store is written") { fileNames(in: place.folder.root).contains("waiting") }
                 try #require(fileNames(in: held + "/member/snap").contains("restore.part"))
+
                 process.signal(SIGTERM)
                 try await eventually("the store is gone") { !FileManager.default.fileExists(atPath: held) }
             }

@@ -6,6 +6,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// Backups to a mock of S3 that refuses requests, garbles objects and loses responses.
     @Suite("backups to a bucket with faults") struct BucketFaultTests {
         private let schedule = ["--backup-to=s3://b", "--backup-interval=1s", "--backup-keep=1"]
 
@@ -18,6 +19,7 @@ extension ServerTests {
                     try await server.waitForLog("a backup failed", "503")
                     let first = try #require(fileNames(in: bucket.objects).first)
                     #expect(!bucket.requests.contains("DELETE"))
+
                     try bucket.write("no-delete")
                     try bucket.end("reads-fail")
                     try await eventually("backups go on") { saved(server) >= 3 }
@@ -31,11 +33,14 @@ extension ServerTests {
             try await MockBucket.run { bucket in
                 try await withServer(.martlet, schedule + bucket.flags) { server in
                     try await eventually("a backup is made") { saved(server) > 0 }
+
                     try bucket.write("garbles")
                     try await server.waitForLog("a backup failed", "was stored wrongly")
+
                     try bucket.write("keys", "[default]\naws_access_key_id=second\naws_secret_access_key=s\n")
                     try await eventually("the new key is used") { bucket.requests.contains("key=second") }
                 }
+
                 let oldest = try #require(fileNames(in: bucket.objects).first)
                 try await Tool.succeed(["snapshot", "status", "\(bucket.objects)/\(oldest)"])
             }
@@ -45,11 +50,15 @@ extension ServerTests {
             try await MockBucket.run { bucket in
                 for name in ["busy", "loses-answer", "b/martlet-a", "b/martlet-b"] { try bucket.write(name) }
                 let content = Bytes(Array(try randomData(count: 12 << 20)))
+
                 let names = try await onThread {
                     var settings = LocationSettings()
-                    (settings.address, settings.s3Endpoint) = ("s3://b", "http://localhost:\(bucket.port)")
-                    (settings.s3CredentialsFile, settings.s3UsesVirtualHost) = (bucket.folder.path("keys"), true)
+                    settings.address = "s3://b"
+                    settings.s3Endpoint = "http://localhost:\(bucket.port)"
+                    settings.s3CredentialsFile = bucket.folder.path("keys")
+                    settings.s3UsesVirtualHost = true
                     let place = try settings.open(createsDirectory: false) { _ in false }
+
                     let upload = BackupUpload(
                         BackupName(member: MemberID(12), seconds: 0, isEncrypted: false), to: place)
                     var rest: Bytes? = content
@@ -57,6 +66,7 @@ extension ServerTests {
                     try place.remove("martlet-absent")
                     return try place.names()
                 }
+
                 #expect(names == ["martlet-a", "martlet-b", "martlet-c-19700101T000000Z.snapshot"])
                 #expect(bucket.requests.contains("PUT b.localhost:\(bucket.port) /\(names[2])?partNumber=2"))
             }
@@ -72,12 +82,15 @@ extension ServerTests {
                         "AWS_ROLE_ARN": "arn:aws:iam::1:role/backups", "AWS_ENDPOINT_URL_STS": bucket.endpoint + "/sts",
                     ])
                 defer { server.signal(SIGKILL) }
+
                 try await server.start()
                 try await server.waitForLog("saved a backup")
                 #expect(bucket.requests.contains("key=for-one+1 token=session"))
+
                 try bucket.write("token", "two")
                 try await eventually("the new token is used") { bucket.requests.contains("key=for-two") }
                 await server.discard()
+
                 let list = try await Tool.succeed(["backup", "list", "s3://b", "-w", "json"] + bucket.flags)
                 #expect(list.contains(#""toRevision":1,"#))
             }

@@ -9,6 +9,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// Pruning spares the backups of a fork, of a clone, and of a cluster that may still run.
     @Suite("backups that another writer must not prune") struct SharedLocationTests {
         private let schedule = ["--backup-interval=1s", "--backup-keep=1"]
 
@@ -29,18 +30,22 @@ extension ServerTests {
         @Test(arguments: [[], ["--backup-changes-interval=100ms"]])
         func startFromAnOldImageKeepsTheLostChangesAndSaysSo(flags: [String]) async throws {
             try await FaultyLocation.run(schedule + flags) { place in
-                let (server, files) = (place.server, FileManager.default)
-                let (data, image, timer) = (
-                    server.folder.path("data"), place.folder.path("image"), place.folder.path("timer")
-                )
+                let server = place.server
+                let files = FileManager.default
+                let data = server.folder.path("data")
+                let image = place.folder.path("image")
+                let timer = place.folder.path("timer")
                 try files.createDirectory(atPath: timer, withIntermediateDirectories: false)
+
                 try await server.start()
                 try await put(server)
+
                 // The image is of a running member, so the lost changes have a lower term than any later start.
                 server.signal(SIGSTOP)
                 let copy = try await Shell.run(["cp", "-a", data, image])
                 server.signal(SIGCONT)
                 try #require(copy.exitStatus == 0)
+
                 let revision = try await put(server, count: 5)
                 try await eventually("a snapshot has the changes") {
                     backups(in: place.path).contains { $0.kind == .snapshot && $0.end.revision == revision }
@@ -48,6 +53,8 @@ extension ServerTests {
                 #expect(try await save(server, to: timer).exitStatus == 0)
                 await server.terminate()
                 let lost = backups(in: place.path).filter { $0.end.revision == revision }
+
+                // The member starts from the image, and passes the revision that it has lost.
                 try server.loseData()
                 try files.moveItem(atPath: image, toPath: data)
                 try await server.start()
@@ -58,14 +65,17 @@ extension ServerTests {
                         server.logText.contains("-r\(revision).snapshot") || server.logText.contains("-r\(revision)-")
                     }
                 }
+
                 try await server.waitForLog("changes that this member lacks")
                 try await server.waitForDiagnosis("changes that the member lacks")
                 #expect(try await save(server, to: timer).errors.contains("changes that this member lacks"))
                 await server.terminate()
+
                 #expect(lost.allSatisfy(backups(in: place.path).contains))
                 #expect(backups(in: timer).first?.end.revision == revision)
                 let restore = try await Tool.run(["snapshot", "restore", place.path, "--data-dir", image])
-                #expect(restore.exitStatus == 0 && restore.errors.contains("has forked"), "\(restore.errors)")
+                #expect(restore.exitStatus == 0, "\(restore.errors)")
+                #expect(restore.errors.contains("has forked"), "\(restore.errors)")
             }
         }
 
@@ -73,12 +83,14 @@ extension ServerTests {
             try await FaultyLocation.run(["--backup-changes-interval=100ms"]) { place in
                 try await place.server.start()
                 try await waitForBackup(of: try await put(place.server), in: place.path)
+
                 let chain = backupChains(in: place.path)[0]
                 var end = chain.end
                 end.entry = EntryID(term: Term(end.entry.term.rawValue + 7), index: end.entry.index.advanced(by: 1))
                 let piece = BackupName(
                     .changes, of: try #require(chain.id), first: end.entry.index, end: end, isEncrypted: false)
                 try Data().write(to: URL(fileURLWithPath: "\(place.path)/\(piece.text)"))
+
                 try await place.server.waitForLog("a clone of this cluster writes to the same chain")
                 try await eventually("a chain begins") { backupChains(in: place.path).count == 2 }
             }
@@ -90,9 +102,11 @@ extension ServerTests {
         @Test(arguments: Ending.allCases)
         func ancestorIsPrunedOnlyIfTheOperatorHasEndedIt(ending: Ending) async throws {
             try await FaultyLocation.run(["--backup-keep=1"]) { place in
-                let (server, timer) = (place.server, place.folder.path("timer"))
+                let server = place.server
+                let timer = place.folder.path("timer")
                 try FileManager.default.createDirectory(atPath: timer, withIntermediateDirectories: false)
                 let stays = ending == .rehearsal || ending == .clone
+
                 // A living cluster is a month behind, and one that has ended was a month ahead.
                 try place.set("clock", to: (stays ? -30 : 30) * 86_400)
                 try await server.start()
@@ -100,7 +114,9 @@ extension ServerTests {
                 try await eventually("a snapshot is saved") { server.savedBackups > 0 }
                 #expect(try await save(server, to: timer).exitStatus == 0)
                 await server.terminate()
-                let (old, oldOfTimer) = (backups(in: place.path)[0], backups(in: timer)[0])
+
+                let old = backups(in: place.path)[0]
+                let oldOfTimer = backups(in: timer)[0]
                 let history = try #require(old.history)
                 if ending == .flag || ending == .rehearsal { try server.loseData() }
                 let restore = [
@@ -108,6 +124,7 @@ extension ServerTests {
                     server.folder.path("data"),
                 ]
                 try await Tool.succeed(restore + (ending == .flag ? ["--end-history"] : []))
+
                 var end = oldOfTimer.end
                 end.entry = EntryID(term: end.entry.term, index: end.entry.index.advanced(by: 9))
                 let own = BackupName(member: old.member ?? .none, history: history, end: end, isEncrypted: false)
@@ -115,10 +132,12 @@ extension ServerTests {
                 for path in ["\(place.path)/\(own.text)", "\(timer)/\(ofTimer.text)"] where ending == .clone {
                     try Data("later".utf8).write(to: URL(fileURLWithPath: path))
                 }
+
                 try place.set("clock")
                 try server.launch(["--backup-interval=1s"])
                 try await server.waitForBackups(2)
                 #expect(try await save(server, to: timer).exitStatus == 0)
+
                 #expect(backups(in: place.path).contains(old) == stays)
                 #expect(backups(in: timer).contains(oldOfTimer) == stays)
                 #expect(server.logText.contains("has continued to write backups") == (ending == .clone))
@@ -128,9 +147,11 @@ extension ServerTests {
                 try await server.waitForDiagnosis("A removal loses all of them")
                 try await server.waitForDiagnosis("martletctl backup remove PLACE --history \(history.hex(width: 16))")
                 await server.terminate()
+
                 let all = backups(in: place.path)
-                #expect(
-                    try await Tool.succeed(remove).contains("Would remove history") && backups(in: place.path) == all)
+                #expect(try await Tool.succeed(remove).contains("Would remove history"))
+                #expect(backups(in: place.path) == all)
+
                 try await Tool.succeed(remove + ["--yes"])
                 #expect(backups(in: place.path) == all.filter { $0 != old })
                 #expect(try await Tool.run(remove).errors.contains("has no history"))
@@ -145,6 +166,7 @@ extension ServerTests {
                 try await put(server)
                 #expect(try await save(server, to: folder.root).exitStatus == 0)
                 let good = fileNames(in: folder.root)
+
                 try await server.asRoot { client in
                     var request = Etcdserverpb_AlarmRequest()
                     request.action = .activate
@@ -152,14 +174,17 @@ extension ServerTests {
                     request.memberID = isForAllMembers ? 0 : try await client.hashKV().header.memberID
                     _ = try await client.alarm(request)
                 }
+
                 let refusal = try await save(server, to: folder.root)
-                #expect(refusal.exitStatus != 0 && refusal.errors.contains("CORRUPT"), "\(refusal.errors)")
+                #expect(refusal.exitStatus != 0, "\(refusal.errors)")
+                #expect(refusal.errors.contains("CORRUPT"), "\(refusal.errors)")
                 #expect(fileNames(in: folder.root) == good)
             }
         }
 
         @Test func timerWaitsForAnotherRunOnItsFolder() async throws {
-            let (folder, logs) = (try TestDirectory("timer"), try TestDirectory("logs"))
+            let folder = try TestDirectory("timer")
+            let logs = try TestDirectory("logs")
             defer { for one in [folder, logs] { one.remove() } }
             try await withServer { server in
                 var lock: AdvisoryLock? = try AdvisoryLock(folder.root)
@@ -168,8 +193,10 @@ extension ServerTests {
                     [try Binaries.martlet() + "ctl", "--endpoints", server.endpoint, "backup", "save", folder.root],
                     output: log, errors: log)
                 defer { process.signal(SIGKILL) }
+
                 try await eventually("the command waits") { Shell.read(log).contains("Waiting for another process") }
                 withExtendedLifetime(lock) { #expect(fileNames(in: folder.root).isEmpty) }
+
                 lock = nil
                 try await eventually("the snapshot is saved") { backups(in: folder.root).count == 1 }
             }

@@ -5,6 +5,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// On a full disk older backups make room for the newest state.
     @Suite("backups that run short of space") struct ThinningTests {
         @Test(.needs("the right to mount") { try await SmallDisk.isPermitted() })
         func loopingWriterLeavesSoundBackupsOfTheNewestState() async throws {

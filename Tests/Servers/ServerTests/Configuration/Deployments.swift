@@ -4,7 +4,7 @@ import MartletTestSupport
 /// The flags, variables and files with which tools and distributions start etcd. Ports and files are replaced by those
 /// of a test.
 ///
-/// `CLIENT`, `PEER`, `METRICS` and `HTTP` stand for ports, `DATA` for a data directory, and `PKI` for a folder with
+/// `CLIENT`, `PEER`, `METRICS` and `HTTP` stand for ports, `DATA` for a data directory, and `PKI` for a directory with
 /// `ca.crt`, `server.crt` and `server.key`.
 struct Deployment: Sendable {
     let name: String

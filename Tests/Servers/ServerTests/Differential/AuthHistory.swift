@@ -5,7 +5,7 @@ import MartletPrimitives
 import MartletTestSupport
 import SwiftProtobuf
 
-/// Makes random calls as random users to one server, and returns the answers as comparable text.
+/// Makes random calls as random users to one server, and returns the responses as comparable text.
 ///
 /// Omits requests that etcd 3.5.1 allows but later versions refuse: permissions with empty ranges, and unauthenticated
 /// lease and member queries.
@@ -36,7 +36,8 @@ struct AuthHistory {
     }
 
     private mutating func range() -> (key: Data, end: Data) {
-        let (start, end) = (number(below: Self.keys.count), number(below: Self.keys.count))
+        let start = number(below: Self.keys.count)
+        let end = number(below: Self.keys.count)
         let key = Data(Self.keys[start].utf8)
         if start < end { return (key, Data(Self.keys[end].utf8)) }
         return (key, number(below: 4) == 0 ? Data([0]) : Data())
@@ -46,10 +47,13 @@ struct AuthHistory {
     mutating func next() async -> String {
         let (user, client) = caller()
         let kind = number(below: 22)
-        let (name, role) = (pick(Self.users), pick(Self.roles))
+        let name = pick(Self.users)
+        let role = pick(Self.roles)
         let range = range()
-        let (flag, other) = (number(below: 2) == 0, number(below: 3))
+        let flag = number(below: 2) == 0
+        let other = number(below: 3)
         let call = "\(user): call \(kind) \(name) \(role) \(range.key)..\(range.end) \(flag) \(other)"
+
         let answer = await answer {
             switch kind {
             case 0: return try await Self.addUser(client, name, hasNoPassword: other == 0 && name != "root")
@@ -85,6 +89,7 @@ struct AuthHistory {
             default: return try await client.txn(Self.transaction(range, writes: flag, branch: other))
             }
         }
+
         return call + " -> " + answer
     }
 
@@ -93,7 +98,8 @@ struct AuthHistory {
     ) async throws(ClientError) -> any Message {
         try await client.userAdd(
             .with {
-                ($0.name, $0.password) = (name, "pw-" + name)
+                $0.name = name
+                $0.password = "pw-" + name
                 $0.options.noPassword = hasNoPassword
             })
     }
@@ -110,6 +116,7 @@ struct AuthHistory {
                 operation.requestRange = .with { ($0.key, $0.rangeEnd) = range }
             }
         }
+
         return .with { request in
             switch branch {
             case 0: request.success = [operation]

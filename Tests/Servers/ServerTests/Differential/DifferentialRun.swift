@@ -15,7 +15,7 @@ struct SequenceFailure: Sendable, CustomStringConvertible {
     }
 }
 
-/// An answer without the values that always differ between two clusters, such as IDs and terms. It includes revisions.
+/// A response without the values that always differ between two clusters, such as IDs and terms. It includes revisions.
 enum Response: Equatable, Sendable, CustomStringConvertible {
     case reply(revision: Int64, text: String)
     case failure(code: Int, message: String)
@@ -27,7 +27,7 @@ enum Response: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The first lines in which two answers differ, with the lines before them.
+    /// The first lines in which two responses differ, with the lines before them.
     static func difference(etcd: Response, martlet: Response) -> String {
         let expected = etcd.description.split(separator: "\n")
         let actual = martlet.description.split(separator: "\n")
@@ -38,7 +38,7 @@ enum Response: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Runs one sequence of calls on both servers and compares all answers.
+/// Runs one sequence of calls on both servers and compares all responses.
 struct DifferentialRun {
     private var generator: OperationGenerator
     private let martlet: Side
@@ -64,6 +64,7 @@ struct DifferentialRun {
         for step in 0..<operations {
             let operation = generator.next()
             history.append("\(step): \(operation)")
+
             if operation.needsQuietWatches, let difference = try await watchDifference() {
                 return failure(step, difference)
             }
@@ -71,20 +72,25 @@ struct DifferentialRun {
                 if unfair(request) { unfairWatches.insert(request.watchID) }
                 mayLag = true
             }
+
             let expected = try await etcd.perform(operation)
             let actual = try await martlet.perform(operation)
             if expected != actual, !KnownDeviation.explains(operation, etcd: expected, martlet: actual) {
                 return failure(step, "\(operation)\n\(Response.difference(etcd: expected, martlet: actual))")
             }
+
             if case .reply(let revision, _) = expected, revision > 0 {
                 generator.revision = revision
                 if case .compact(let request) = operation { generator.compactRevision = request.revision }
             }
         }
+
         if let difference = try await watchDifference() { return failure(operations, difference) }
+
         // No further event may follow after both servers have delivered the same events.
         try await Task.sleep(for: .milliseconds(150))
         if let difference = try await watchDifference() { return failure(operations, "late: " + difference) }
+
         let violations = martlet.recorder.violations
         return violations.isEmpty ? nil : failure(operations, violations.joined(separator: "\n"))
     }
@@ -108,9 +114,11 @@ struct DifferentialRun {
             for side in [etcd, martlet] { try await side.waitUntilNoneLags() }
             mayLag = false
         }
+
         // A progress notification comes only after all events. etcd 3.5.1 sends it too early, so only Martlet is asked.
         // A watch of a future revision prevents progress notifications, so the test does not wait then.
         try await martlet.recorder.waitForProgress()
+
         let deadline = ContinuousClock.now + .seconds(60)
         while true {
             let expected = etcd.recorder.entries
@@ -135,6 +143,7 @@ struct DifferentialRun {
             let expected = withoutRepeatedEnd(expected[id] ?? [])
             let actual = actual[id] ?? []
             if expected == actual { continue }
+
             let common = zip(expected, actual).prefix { $0 == $1 }.count
             return "watch \(id), entry \(common):\n"
                 + "  etcd    \(expected.count) entries: \(expected.dropFirst(common).prefix(3))\n"
@@ -193,7 +202,8 @@ private struct Side {
             request.id = id
             request.keys = true
             var response = try await client.leaseTimeToLive(request)
-            // The remaining time depends on the moment of the answer, and the keys have no fixed order.
+
+            // The remaining time depends on the moment of the response, and the keys have no fixed order.
             if response.ttl > 0 { response.ttl = response.grantedTtl }
             response.keys.sort { $0.lexicographicallyPrecedes($1) }
             return Self.answer(response)

@@ -5,11 +5,11 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
-    /// Makes the same random calls to Martlet and to etcd 3.5.1. All answers and events must be equal.
+    /// Makes the same random calls to Martlet and to etcd 3.5.1. All responses and events must be equal.
     ///
     /// A failure names the seed and the shortest prefix of its sequence that still fails, and prints the last calls of
-    /// the prefix. To repeat a seed, add it to `seeds`. A seed that has found a fault stays in the list. `make soak` runs
-    /// more seeds.
+    /// the prefix. To repeat a seed, add it to `seeds`. A seed that has found a fault stays in the list. `make soak`
+    /// runs more seeds.
     @Suite("differential") struct Differential {
         static let seeds: [UInt64] = Array(1...(Soak.isOn ? 500 : 3))
         static let operations = 300

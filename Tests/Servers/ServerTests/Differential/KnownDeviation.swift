@@ -2,14 +2,14 @@ import MartletEtcdAPI
 
 /// The known differences between etcd 3.5.1, which the tests compare with, and etcd 3.7, whose behaviour Martlet has.
 enum KnownDeviation {
-    /// True if the difference between the answers to `operation` is a known one.
+    /// True if the difference between the responses to `operation` is a known one.
     static func explains(_ operation: Operation, etcd: Response, martlet: Response) -> Bool {
         switch operation {
         // `hash_revision` exists since etcd 3.6. Since then, compacted revisions can be hashed, too.
         case .hashKV(let revision):
             without("hash_revision", martlet) == without("hash_revision", etcd)
                 || etcd == compacted && (martlet.text + "\n").contains("hash_revision: \(revision)\n")
-        // Since etcd 3.7, `keys_only` answers come from the index, which has no leases.
+        // Since etcd 3.7, `keys_only` responses come from the index, which has no leases.
         case .range(let request) where request.keysOnly: without("lease:", martlet) == without("lease:", etcd)
         case .txn where operation.description.contains("keys_only: true"):
             without("lease:", martlet) == without("lease:", etcd) || comesFromOrder(etcd: etcd, martlet: martlet)
@@ -34,7 +34,7 @@ enum KnownDeviation {
     private static let future = Response.failure(
         code: 11, message: "etcdserver: mvcc: required revision is a future revision")
 
-    /// The answer without the lines of a field.
+    /// The response without the lines of a field.
     private static func without(_ field: String, _ answer: Response) -> Response {
         guard case .reply(let revision, let text) = answer else { return answer }
         let lines = text.split(separator: "\n").filter { !$0.contains(field) }

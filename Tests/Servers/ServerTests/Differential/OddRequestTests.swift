@@ -8,10 +8,10 @@ import NIOPosix
 import Testing
 
 extension ServerTests {
-    /// Tests requests that normal clients never send. Martlet must answer them like etcd 3.5.1, with the same code,
+    /// Tests requests that normal clients never send. Martlet must respond to them like etcd 3.5.1, with the same code,
     /// text and header.
     @Suite("odd requests") struct OddRequests {
-        /// One call. `masked` has the fields of the answer whose values are random.
+        /// One call. `masked` has the fields of the response whose values are random.
         struct Call: Sendable, CustomStringConvertible {
             var name: String
             var path: RPCPath
@@ -35,8 +35,8 @@ extension ServerTests {
         private static func put(_ key: String) -> [UInt8] { text(1, key) + text(2, "v") }
         private static let all = text(1, "a") + text(2, "b")
 
-        /// etcd drops a membership change that comes before the previous one is applied. When this put has its answer,
-        /// the previous change is applied.
+        /// etcd drops a membership change that comes before the previous one is applied. When this put has its
+        /// response, the previous change is applied.
         private static let between = Call("put", RPCPath(.put), put("between"))
 
         private static func change(_ name: String, _ path: RPCPath, _ message: [UInt8]) -> Call {
@@ -63,6 +63,7 @@ extension ServerTests {
             let groups =
                 [UInt8](repeating: 0xa3, count: 0) + (0..<200).flatMap { _ in RawMessage.varint(97 << 3 | 3) }
                 + (0..<200).flatMap { _ in RawMessage.varint(97 << 3 | 4) }
+
             return limits + revisions + [
                 Call("no body", RPCPath(.range), []), Call("end without key", RPCPath(.range), text(2, "b")),
                 Call("from key", RPCPath(.range), text(1, "a1") + bytes(2, [0])),
@@ -103,6 +104,7 @@ extension ServerTests {
             }
             let get = bytes(2, bytes(1, text(1, "a0")))
             let write = bytes(2, bytes(2, put("deep")))
+
             return [
                 txn("empty", []), txn("empty operation", bytes(2, [])),
                 txn("unknown operation", bytes(2, text(9, "x"))),
@@ -169,14 +171,17 @@ extension ServerTests {
             try await withBothServers { martlet, etcd in
                 let both = [try await Self.connect(etcd), try await Self.connect(martlet)]
                 let calls = Self.preparation + Self.ranges + Self.writes + Self.transactions + Self.leases + Self.others
+
                 for call in calls {
                     if call.changesMembers {
                         for channel in both { _ = await Self.answer(channel, Self.between) }
                     }
+
                     let expected = await Self.answer(both[0], call)
                     let actual = await Self.answer(both[1], call)
                     #expect(actual == expected, "\(call)")
                 }
+
                 for channel in both { await channel.close() }
             }
         }
@@ -184,6 +189,7 @@ extension ServerTests {
         @Test("a transaction that is nested too deeply is refused without harm") func depth() async throws {
             try await withServer(.martlet, ["--max-txn-ops", "1000000"]) { server in
                 let channel = try await Self.connect(server)
+
                 // Each level has a compare, a put and the next level.
                 var nest = Self.bytes(2, Self.bytes(2, Self.put("k255")))
                 for level in 0..<255 {
@@ -193,12 +199,14 @@ extension ServerTests {
                 }
                 let answer = await Self.answer(channel, Call("256 levels", RPCPath(.txn), nest))
                 #expect(answer.hasPrefix("header(revision 2)"), "\(answer.prefix(200))")
+
                 let deeper = Self.bytes(2, Self.bytes(4, nest))
                 for message in [deeper, RawMessage.nest(10_000), RawMessage.nest(200_000)] {
                     #expect(
                         await Self.answer(channel, Call("deeper", RPCPath(.txn), message))
                             == "3: etcdserver: too many operations in txn request")
                 }
+
                 let range = Self.text(1, "k") + Self.text(2, "l") + Self.number(9, 1)
                 #expect(await Self.answer(channel, Call("", RPCPath(.range), range)) == "header(revision 2), 4: 256")
                 await channel.close()
@@ -210,12 +218,14 @@ extension ServerTests {
                 let both = [try await Self.connect(etcd), try await Self.connect(martlet)]
                 let key = Self.text(1, "a0")
                 let tails: [[UInt8]] = [[0x12, 0x40, 1], [0x02, 1, 1], [0x0f], RawMessage.varint(97 << 3 | 3)]
+
                 for tail in tails {
                     for channel in both {
                         let answer = await Self.answer(channel, Call("", RPCPath(.range), key + tail))
                         #expect(answer.hasPrefix("13: grpc: error unmarshalling request: "), "\(tail): \(answer)")
                     }
                 }
+
                 for channel in both { await channel.close() }
             }
         }

@@ -6,7 +6,7 @@ import MartletTestSupport
 /// Draws calls from a seed. There are few keys, so that calls affect each other. All options occur, and some requests
 /// are invalid.
 ///
-/// Some requests are left out, because etcd 3.5.1 answers them differently from etcd 3.7, whose behaviour Martlet has:
+/// Some requests are left out, because etcd 3.5.1 handles them differently from etcd 3.7, whose behaviour Martlet has:
 /// - unknown sort orders and targets: 3.5 ignores them, 3.6 refuses them;
 /// - watches from a negative revision: 3.5 starts them at the beginning, 3.6 cancels them as compacted;
 /// - sorting many rows by anything but the key: from twelve rows on, Go's sort leaves equal rows in any order;
@@ -98,6 +98,7 @@ struct OperationGenerator {
         request.rangeEnd = end(of: request.key)
         request.revision = readRevision()
         if chance(3) { request.limit = Int64(random.next(in: -1..<6)) }
+
         if chance(4) {
             request.sortOrder = .init(rawValue: random.next(in: 0..<3)) ?? .none
             request.sortTarget = .init(rawValue: random.next(in: 0..<5)) ?? .key
@@ -107,6 +108,7 @@ struct OperationGenerator {
                 request.rangeEnd = Data("k\(first + 2)".utf8)
             }
         }
+
         request.serializable = chance(6)
         request.keysOnly = chance(6)
         request.countOnly = chance(6)
@@ -125,6 +127,7 @@ struct OperationGenerator {
         request.prevKv = chance(3)
         request.ignoreValue = chance(8)
         request.ignoreLease = chance(8)
+
         if !request.ignoreValue || chance(5) { request.value = value() }
         if chance(4), !request.ignoreLease || chance(3) { request.lease = lease() }
         return request
@@ -143,6 +146,7 @@ struct OperationGenerator {
         compare.key = key()
         if chance(5) { compare.rangeEnd = end(of: compare.key) }
         compare.result = .init(rawValue: random.next(in: 0..<4)) ?? .equal
+
         switch random.next(in: 0..<5) {
         case 0:
             compare.target = .version
@@ -168,6 +172,7 @@ struct OperationGenerator {
         for _ in 0..<random.next(in: 0..<3) { request.compare.append(compare()) }
         for _ in 0..<random.next(in: 0..<4) { request.success.append(branchOperation(depth: depth)) }
         for _ in 0..<random.next(in: 0..<4) { request.failure.append(branchOperation(depth: depth)) }
+
         if depth == 0, chance(60) {
             let range = self.range()
             for _ in 0..<random.next(in: 127..<131) {
@@ -206,6 +211,7 @@ struct OperationGenerator {
             }
             return operation
         }
+
         var request = request
         request.success = request.success.map(clean)
         request.failure = request.failure.map(clean)
@@ -249,9 +255,11 @@ struct OperationGenerator {
         request.rangeEnd = end(of: request.key)
         request.startRevision = max(readRevision(), 0)
         if request.startRevision > revision, chance(2) { request.startRevision = revision }
+
         request.prevKv = chance(2)
         request.fragment = chance(5)
         if chance(5) { request.filters = [chance(2) ? .noput : .nodelete] }
+
         if chance(20), let used = watches.first {
             request.watchID = used
         } else {

@@ -44,6 +44,7 @@ final class WatchRecorder: Sendable {
     init(_ client: EtcdClient) async throws {
         let stream = try await client.watchStream()
         self.stream = stream
+
         let state = self.state
         reader = Task {
             do {
@@ -64,14 +65,17 @@ final class WatchRecorder: Sendable {
             state.progressAnswers += 1
             return
         }
+
         if response.created {
             state.entries[id, default: []].append(.created)
             state.createAnswers += 1
         }
+
         if response.fragment {
             state.open[id, default: []] += response.events
             return
         }
+
         let events = (state.open.removeValue(forKey: id) ?? []) + response.events
         // All events of a revision come in one message, so the next message must begin with a later revision.
         if let first = events.first, case .event(let last)? = state.entries[id]?.last,
@@ -80,6 +84,7 @@ final class WatchRecorder: Sendable {
             state.violations.append("watch \(id): revision \(first.kv.modRevision) after \(last.kv.modRevision)")
         }
         state.entries[id, default: []] += events.map(Entry.event)
+
         if response.canceled {
             state.entries[id, default: []].append(
                 .cancelled(
@@ -103,7 +108,7 @@ final class WatchRecorder: Sendable {
         try await stream.send(message)
     }
 
-    /// Creates a watch and waits for the answer. The server may refuse the watch ID.
+    /// Creates a watch and waits for the response. The server may refuse the watch ID.
     func createAndWait(_ request: Etcdserverpb_WatchCreateRequest) async throws {
         let before = state.withLockedValue { $0.createAnswers }
         try await create(request)
@@ -127,6 +132,7 @@ final class WatchRecorder: Sendable {
     /// Requests progress until the server has sent all events of the stream, for at most 300 ms.
     func waitForProgress() async throws {
         let before = state.withLockedValue { $0.progressAnswers }
+
         for _ in 0..<15 {
             if hasEnded { return }
             try await requestProgress()

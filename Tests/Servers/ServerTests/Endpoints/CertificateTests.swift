@@ -26,7 +26,8 @@ extension ServerTests {
         private static let rows = [
             Row(name: "plain", isAccepted: true),
             Row(
-                name: "subject of its CA, no key identifier", subject: "/CN=ca", extensions: noKeyIDs, isAccepted: true),
+                name: "subject of its CA, no key identifier", subject: "/CN=ca", extensions: noKeyIDs,
+                isAccepted: true),
             Row(
                 name: "the same, of a stranger", signer: "stranger", subject: "/CN=ca", extensions: noKeyIDs,
                 isAccepted: false),
@@ -65,12 +66,14 @@ extension ServerTests {
                     days: row.days)
                 try files.write("row\(index).pem", of: ["row\(index)"] + row.chain)
             }
+
             let flags = [
                 "--cert-file", files.path("server.crt"), "--key-file", files.path("server.key"), "--client-cert-auth",
                 "--trusted-ca-file", files.path("trusted.pem"),
             ]
             let servers = try [TestServer(.martlet, flags, scheme: "https"), TestServer(.etcd, flags, scheme: "https")]
             for server in servers { try await server.start() }
+
             for (index, row) in Self.rows.enumerated() {
                 for server in servers {
                     let result = try await Shell.run([
@@ -81,6 +84,7 @@ extension ServerTests {
                     #expect(isAccepted == row.isAccepted, "\(server.kind): \(row.name)")
                 }
             }
+
             for server in servers { await server.discard() }
         }
     }
@@ -104,8 +108,10 @@ private struct ClientCertificateFiles: Sendable {
             let days = name == "expired" ? -1 : 2
             try await issue(name, signer: "", subject: "/CN=\(subject)", extensions: extensions, days: days)
         }
+
         // This certificate has the same key and name as another one, but it has expired.
         try await sign("twice-old", key: "twice", signer: "", extensions: Self.authority, days: -1)
+
         try await issue("middle", signer: "ca", subject: "/CN=middle", extensions: Self.authority)
         try await issue(
             "renewal", signer: "root", subject: "/CN=root",
@@ -117,6 +123,7 @@ private struct ClientCertificateFiles: Sendable {
         try await issue(
             "domain", signer: "ca", subject: "/CN=domain",
             extensions: Self.authority + "nameConstraints=critical,permitted;DNS:example.com")
+
         try await issue("leaf", signer: "ca", subject: "/CN=leaf", extensions: "basicConstraints=CA:FALSE")
         try await issue("server", signer: "ca", subject: "/CN=server", extensions: "subjectAltName=IP:127.0.0.1")
         try write("trusted.pem", of: ["new", "old", "ca", "twice-old", "twice", "expired", "root"])

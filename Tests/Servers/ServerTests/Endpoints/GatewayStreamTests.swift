@@ -18,6 +18,7 @@ final class WebSocket {
                 "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version: \(version)",
             ] + headers
         try socket.send(Array((lines.joined(separator: "\r\n") + "\r\n\r\n").utf8))
+
         var bytes: [UInt8] = []
         while !bytes.suffix(4).elementsEqual("\r\n\r\n".utf8) { bytes += try take(1) }
         head = String(decoding: bytes, as: UTF8.self)
@@ -39,6 +40,7 @@ final class WebSocket {
             let start = try take(2)
             let length = try start[1] < 126 ? [start[1]] : take(start[1] == 126 ? 2 : 8)
             payload += try take(length.reduce(0) { $0 << 8 | Int($1) })
+
             let kind = opcode ?? start[0] & 15
             if start[0] & 0x80 != 0 { return (kind, payload) }
             opcode = kind
@@ -87,18 +89,24 @@ extension ServerTests {
                 let port = server.clientPort
                 try await onThread {
                     let watch = try WebSocket(port, "/v3beta/watch?method=POST")
-                    #expect(watch.head.hasPrefix("HTTP/1.1 101") && watch.head.contains("s3pPLMBiTxaQ9kYGzzhZRbK+xOo="))
+                    #expect(watch.head.hasPrefix("HTTP/1.1 101"))
+                    #expect(watch.head.contains("s3pPLMBiTxaQ9kYGzzhZRbK+xOo="))
+
+                    // A ping comes between the two fragments of a request, and gets its pong at once.
                     try watch.send(#"{"create_request":{"key":"Y"#, first: 0x01)
                     try watch.send("still there?", first: 0x89)
                     let pong = try watch.receive()
-                    #expect(pong.opcode == 10 && pong.payload == Array("still there?".utf8))
+                    #expect(pong.opcode == 10)
+                    #expect(pong.payload == Array("still there?".utf8))
+
                     try watch.send(#"Q==","start_revision":1}}"#, first: 0x80)
                     #expect(try watch.text().hasSuffix(#""created":true}}"#))
                     #expect(try watch.text().contains(#""events":[{"kv":{"key":"YQ==""#))
+
                     try watch.send(#"{"cancel_request":{"watch_id":0}}"#, first: 0x82)
                     #expect(try watch.text().hasSuffix(#""canceled":true}}"#))
 
-                    // etcd waits for the end of the request before it answers a method with one message.
+                    // etcd waits for the end of the request before it responds to a method with one message.
                     guard kind == .martlet else { return }
                     let range = try WebSocket(port, "/v3/kv/range")
                     try range.send(#"{"key":"YQ=="}"#)
@@ -116,10 +124,12 @@ extension ServerTests {
                 try await onThread {
                     #expect(try WebSocket(port, "/v3/watch", version: 8).head.hasPrefix("HTTP/1.1 400"))
                     #expect(try WebSocket(port, "/v3/nothing").head.hasPrefix("HTTP/1.1 404"))
+
                     for (origin, status) in [("http://other", 403), ("http://page", 101), ("http://127.0.0.1", 101)] {
                         let head = try WebSocket(port, "/v3/watch", headers: ["Origin: \(origin)"]).head
                         #expect(head.hasPrefix("HTTP/1.1 \(status)"), "\(origin)")
                     }
+
                     // A frame of 16 MiB, a frame without a mask, and the client's own close.
                     let ends: [(frame: [UInt8], code: Int)] = [
                         ([0x81, 0xff, 0, 0, 0, 0, 1, 0, 0, 0], 1009), ([0x81, 0], 1002),
@@ -129,16 +139,20 @@ extension ServerTests {
                         let watch = try WebSocket(port, "/v3/watch")
                         try watch.send(Self.watch)
                         #expect(try watch.text().contains("created"))
+
                         try watch.socket.send(frame)
                         let close = try watch.receive()
-                        #expect(close.opcode == 8 && close.payload == [UInt8(code >> 8), UInt8(code & 255)])
+                        #expect(close.opcode == 8)
+                        #expect(close.payload == [UInt8(code >> 8), UInt8(code & 255)])
                     }
+
                     let junk = try WebSocket(port, "/v3/watch")
                     try junk.send("junk")
                     #expect(try junk.text().contains("malformed JSON"))
                     #expect(try junk.receive().opcode == 8)
                     try WebSocket(port, "/v3/watch").send(Self.watch)
                 }
+
                 try await eventually("no watch is left") {
                     try await HTTPProbe.metric(port: port, "etcd_debugging_mvcc_watch_stream_total") == 0
                 }
@@ -148,18 +162,21 @@ extension ServerTests {
         @Test("a WebSocket takes its token from a header, a subprotocol or a cookie")
         func webSocketTokens() async throws {
             try await withServer(.martlet, ["--bcrypt-cost=4"]) { server in
-                let (port, token) = (server.clientPort, try await server.enableAuthentication())
+                let port = server.clientPort
+                let token = try await server.enableAuthentication()
                 try await onThread {
                     let ways = [
                         "Authorization: \(token)", "Sec-WebSocket-Protocol: Bearer, \(token)",
                         "Cookie: a=b; token=\(token)", "Cookie: my-token=\(token)",
                     ]
+
                     for way in ways {
                         let watch = try WebSocket(port, "/v3/watch", headers: [way])
                         #expect(watch.head.contains("Sec-WebSocket-Protocol: Bearer\r") == way.contains("Bearer"))
                         try watch.send(Self.watch)
                         #expect(try watch.text().contains("canceled") == way.contains("my-token"), "\(way)")
                     }
+
                     let foreign = try WebSocket(port, "/v3/watch", headers: [ways[2], "Origin: http://other"])
                     #expect(foreign.head.hasPrefix("HTTP/1.1 403"))
                 }
@@ -175,12 +192,15 @@ extension ServerTests {
                     func send(_ text: String) throws {
                         try socket.send(Array("\(String(text.utf8.count, radix: 16))\r\n\(text)\r\n".utf8))
                     }
+
                     let head = "POST /v3/lease/keepalive HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n"
                     try socket.send(Array((head + "Expect: 100-continue\r\n\r\n").utf8))
                     try send(#"{"ID":1}{"x":"\"}","I"#)
                     _ = try socket.receive(until: #""ID":"1""#)
+
                     try send(#"D":2}"#)
                     _ = try socket.receive(until: #""ID":"2""#)
+
                     try send("")
                     _ = try socket.receive(until: "0\r\n\r\n")
                 }
@@ -195,11 +215,13 @@ extension ServerTests {
                 let head = "POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: \(Self.watch.utf8.count)\r\n\r\n"
                 try socket.send(Array((head + Self.watch).utf8))
                 _ = try await onThread { try socket.receive(until: "created") }
+
                 for _ in 0..<3 { try await put(server) }
                 for (path, body) in [("range", #"{"key":"YQ==","revision":99}"#), ("range", "{"), ("txn", "{}")] {
                     _ = try await HTTPProbe.post(port: port, "/v3/kv/" + path, body)
                 }
                 _ = try await onThread { try socket.receive(until: #""version":"3""#) }
+
                 let page = try await HTTPProbe.get(port: port, "/metrics").body
                 let unary = #"grpc_service="etcdserverpb.KV",grpc_type="unary"}"#
                 let watch = #"{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"}"#
@@ -214,9 +236,12 @@ extension ServerTests {
                     #"etcd_server_request_duration_seconds_count{success="false",type="Range"} 1"#,
                     #"etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"} 1"#,
                     #"etcd_server_range_duration_seconds_count{success="false"} 1"#,
-                ] { #expect(page.contains("\n\(sample)\n"), "\(sample)") }
+                ] {
+                    #expect(page.contains("\n\(sample)\n"), "\(sample)")
+                }
                 #expect(try await HTTPProbe.metric(port: port, "etcd_disk_wal_write_duration_seconds_count") >= 3)
                 #expect(try await HTTPProbe.metric(port: port, "martlet_http_requests_total") >= 8)
+
                 await server.terminate()
                 let last = try await onThread { try socket.receive(until: "0\r\n\r\n") }
                 #expect(last.contains(#""grpc_code":14,"http_code":503,"#))
@@ -230,6 +255,7 @@ extension ServerTests {
                 var lock = HTTPClient.Request(method: "POST", "/v3/lock/lock", body: Array(#"{"name":"YQ=="}"#.utf8))
                 let held = try await HTTPProbe.send(port: server.clientPort, lock)
                 #expect(held.status == 200)
+
                 for (timeout, status) in [("100m", 504), ("soon", 400)] {
                     lock.headers = [("Grpc-Timeout", timeout)]
                     let answer = try await HTTPProbe.send(port: server.clientPort, lock)
@@ -260,7 +286,9 @@ extension TestServer {
         for (path, body) in [
             ("user/add", #"{"name":"root","password":"p"}"#), ("user/grant", #"{"user":"root","role":"root"}"#),
             ("enable", "{}"),
-        ] { #expect(try await gateway("auth/" + path, body).status == 200) }
+        ] {
+            #expect(try await gateway("auth/" + path, body).status == 200)
+        }
         return try await token(of: "root")
     }
 }

@@ -6,7 +6,7 @@ import Testing
 extension ServerTests {
     /// Compares the JSON gateway with etcd's gateway.
     @Suite("JSON gateway") struct GatewayTests {
-        /// Requests, each a path and a body, whose answers must equal etcd's byte for byte. They run in this order.
+        /// Requests, each a path and a body, whose responses must equal etcd's byte for byte. They run in this order.
         private static let same = [
             "kv/range {}", #"kv/range {"key":"YQ=="}"#, #"kv/put {"key":"Zm9v","value":"YmFy","prev_kv":true}"#,
             #"kv/put {"key":"Zm9v","value":"YmFyMg==","prevKv":true}"#,
@@ -45,6 +45,7 @@ extension ServerTests {
                     let parts = line.split(separator: " ", maxSplits: 1, omittingEmptySubsequences: false)
                     let expected = try await post(etcd, "/v3/\(parts[0])", String(parts[1]))
                     let actual = try await post(martlet, "/v3/\(parts[0])", String(parts[1]))
+
                     #expect(actual.status == expected.status, "\(line)")
                     #expect(masked(actual.body) == masked(expected.body), "\(line)")
                     for header in ["access-control-allow-origin: *", "content-type: application/json"] {
@@ -61,8 +62,11 @@ extension ServerTests {
                 #expect(try await post(server, "/v3alpha/kv/range", "{}").status == 404)
                 #expect(try await post(server, "/v3/kv/nothing", "{}").status == 404)
                 #expect(try await HTTPProbe.get(port: server.clientPort, "/v3/kv/range").status == 501)
+
                 let moved = try await post(server, "//v3/kv/./range", "{}")
-                #expect(moved.status == 307 && moved.headers["location"] == "/v3/kv/range")
+                #expect(moved.status == 307)
+                #expect(moved.headers["location"] == "/v3/kv/range")
+
                 let cleaned = [
                     "//version": "/version", "/health//?a=//": "/health/?a=//",
                     "/console//api/member": "/console/api/member",
@@ -73,11 +77,14 @@ extension ServerTests {
                     let bytes = try await HTTPProbe.exchange(port: server.clientPort, Array(request.utf8))
                     #expect(String(decoding: bytes, as: UTF8.self).contains("location: \(location)\r\n"))
                 }
+
                 let proxied = "POST http://a/v3/lease/leases HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
                 let answer = try await HTTPProbe.exchange(port: server.clientPort, Array(proxied.utf8))
                 #expect(answer.starts(with: "HTTP/1.1 200".utf8))
+
                 let bad = try await post(server, "/v3/kv/range", #"{"key":5}"#)
-                #expect(bad.status == 400 && bad.body.contains(#""code":3"#))
+                #expect(bad.status == 400)
+                #expect(bad.body.contains(#""code":3"#))
             }
         }
 
@@ -86,7 +93,8 @@ extension ServerTests {
             try await withServer { server in
                 for body in ["", "{}{}x"] {
                     let answer = try await post(server, "/v3/maintenance/snapshot", body)
-                    #expect(answer.status == 200 && answer.body.contains(#""blob""#))
+                    #expect(answer.status == 200)
+                    #expect(answer.body.contains(#""blob""#))
                     #expect(!answer.body.contains(#""error""#))
                 }
             }
@@ -100,10 +108,12 @@ extension ServerTests {
                     let put = try await post(server, "/v3/kv/put", #"{"key":"\#(key)","value":"\#(value)"}"#)
                     #expect(put.status == 200)
                 }
+
                 let answer = try await post(server, "/v3/kv/range", #"{"key":"YQ==","range_end":"AA=="}"#)
                 let json = try JSONSerialization.jsonObject(with: Data(answer.body.utf8)) as? [String: Any]
                 let records = json?["kvs"] as? [[String: String]]
-                #expect(records?.map { $0["value"] } == [value, value, value] && json?["count"] as? String == "3")
+                #expect(records?.map { $0["value"] } == [value, value, value])
+                #expect(json?["count"] as? String == "3")
             }
         }
 
@@ -111,6 +121,7 @@ extension ServerTests {
         func goneClient() async throws {
             try await withServer { server in
                 #expect(try await post(server, "/v3/lock/lock", #"{"name":"YQ=="}"#).status == 200)
+
                 let line = #"{"name":"YQ=="}"#
                 let count = #"{"key":"YS8=","range_end":"YTA=","count_only":true}"#
                 try await onThread {
@@ -119,6 +130,7 @@ extension ServerTests {
                     try socket.send(Array((head + line).utf8))
                     Thread.sleep(forTimeInterval: 0.2)
                 }
+
                 try await eventually("one key is left") {
                     try await post(server, "/v3/kv/range", count).body.contains(#""count":"1""#)
                 }
@@ -129,17 +141,21 @@ extension ServerTests {
         func flags() async throws {
             try await withServer(.martlet, ["--enable-grpc-gateway=false", "--cors", "http://page"]) { server in
                 let answer = try await post(server, "/v3/kv/range", "{}")
-                #expect(answer.status == 404 && !answer.head.lowercased().contains("access-control"))
+                #expect(answer.status == 404)
+                #expect(!answer.head.lowercased().contains("access-control"))
+
                 var asked = HTTPClient.Request("/version")
                 asked.headers = [("Origin", "http://page")]
                 let told = try await HTTPProbe.send(port: server.clientPort, asked)
                 #expect(told.head.lowercased().contains("access-control-allow-origin: http://page"))
             }
+
             try await withServer(.martlet, ["--host-whitelist", "127.0.0.1"]) { server in
                 let foreign = "POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
                 let refused = try await HTTPProbe.exchange(port: server.clientPort, Array(foreign.utf8))
                 let served = try await HTTPProbe.get(port: server.clientPort, "/version")
-                #expect(refused.starts(with: "HTTP/1.1 421".utf8) && served.status == 200)
+                #expect(refused.starts(with: "HTTP/1.1 421".utf8))
+                #expect(served.status == 200)
             }
         }
     }

@@ -17,16 +17,18 @@ extension ServerTests {
                     #expect(actual.status == expected.status, "\(target)")
                     #expect(actual.body == expected.body, "\(target)")
                 }
+
                 let version = try await HTTPProbe.get(port: martlet.clientPort, "/version")
                 #expect(version.status == 200)
                 #expect(version.headers["content-type"] == "application/json")
                 let names = try JSONSerialization.jsonObject(with: Data(version.body.utf8)) as? [String: String]
                 #expect(names?["etcdserver"]?.split(separator: ".").compactMap { Int($0) }.count == 3)
-                #expect(names?["etcdcluster"] != nil && names?["storage"] != nil)
+                #expect(names?["etcdcluster"] != nil)
+                #expect(names?["storage"] != nil)
             }
         }
 
-        /// Requests that load balancers and people send, with the first lines of etcd's answers. The first one is
+        /// Requests that load balancers and people send, with the first lines of etcd's responses. The first one is
         /// HAProxy's default check.
         @Test("methods, paths and versions of HTTP are answered as by etcd")
         func methods() async throws {
@@ -34,6 +36,7 @@ extension ServerTests {
                 let answer = try await HTTPProbe.exchange(port: server.clientPort, Array(request.utf8))
                 return String(decoding: answer.prefix(12), as: UTF8.self)
             }
+
             let old = ["OPTIONS /", "OPTIONS *", "OPTIONS /health", "OPTIONS /foo", "GET /", "HEAD /", "GET /health"]
             let new = [
                 "OPTIONS /", "HEAD /health", "HEAD /version", "HEAD /metrics", "POST /metrics", "POST /health",
@@ -43,6 +46,7 @@ extension ServerTests {
                 old.map { $0 + " HTTP/1.0\r\n\r\n" }
                 + new.map { $0 + " HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n" }
                 + ["GET /health HTTP/1.1\r\nConnection: close\r\n\r\n"]
+
             try await withBothServers { martlet, etcd in
                 for request in requests {
                     let expected = try await answer(etcd, request)
@@ -60,10 +64,12 @@ extension ServerTests {
             try await eventually("health on the other port") {
                 (try? await HTTPProbe.get(port: port, "/health"))?.status == 200
             }
+
             #expect(try await HTTPProbe.get(port: port, "/version").status == 200)
             for target in ["/health", "/version", "/metrics"] {
                 #expect(try await HTTPProbe.get(port: server.clientPort, target).status == 404)
             }
+
             let client = try server.client()
             try await client.put("a", "b")
             await client.close()
@@ -76,7 +82,9 @@ extension ServerTests {
             try await withServer(.martlet, ["--listen-metrics-urls", url, "--auto-tls"]) { _ in
                 let curl = ["curl", "-sik", "--http2"]
                 let page = try await Shell.run(curl + [url + "/metrics"]).output
-                #expect(page.hasPrefix("HTTP/2 200") && page.contains("etcd_network_known_peers{"))
+                #expect(page.hasPrefix("HTTP/2 200"))
+                #expect(page.contains("etcd_network_known_peers{"))
+
                 let call = ["-H", "content-type: application/grpc", "-X", "POST", url + "/etcdserverpb.KV/Range"]
                 #expect(try await Shell.run(curl + call).output.contains("grpc-status: 12"))
             }
@@ -88,14 +96,19 @@ extension ServerTests {
                 let checks = ["data_corruption", "serializable_read", "linearizable_read", "non_learner"]
                 for target in ["/livez", "/readyz", "/livez/serializable_read"] + checks.map({ "/readyz/" + $0 }) {
                     let answer = try await HTTPProbe.get(port: server.clientPort, target)
-                    #expect(answer.status == 200 && answer.body.hasPrefix("ok"), "\(target): \(answer.body)")
+                    #expect(answer.status == 200, "\(target): \(answer.body)")
+                    #expect(answer.body.hasPrefix("ok"), "\(target): \(answer.body)")
                 }
+
                 let verbose = try await HTTPProbe.get(port: server.clientPort, "/readyz?verbose")
                 for check in checks { #expect(verbose.body.contains("[+]\(check) ok\n")) }
+
                 let fewer = try await HTTPProbe.get(
                     port: server.clientPort, "/readyz?verbose&exclude=linearizable_read&exclude=non_learner")
-                #expect(!fewer.body.contains("linearizable_read") && !fewer.body.contains("non_learner"))
+                #expect(!fewer.body.contains("linearizable_read"))
+                #expect(!fewer.body.contains("non_learner"))
                 #expect(fewer.body.contains("[+]data_corruption ok\n"))
+
                 for target in ["/readyz/nothing", "/livez/linearizable_read", "/livez/"] {
                     #expect(try await HTTPProbe.get(port: server.clientPort, target).status == 404, "\(target)")
                 }
@@ -122,6 +135,7 @@ extension ServerTests {
             ) { server in
                 #expect(try await server.etcdctl(["put", "a", "b"]).exitStatus == 0)
                 #expect(try await server.etcdctl(["get", "a"]).exitStatus == 0)
+
                 for source in [port, server.clientPort] {
                     let page = try await HTTPProbe.get(port: source, "/metrics").body
                     let names = Set(
@@ -134,9 +148,11 @@ extension ServerTests {
                     #expect(missing.isEmpty, "on port \(source): \(missing)")
                     #expect(page.contains("grpc_method=\"Put\""))
                 }
+
                 for target in ["/health", "/livez", "/readyz"] {
                     #expect(try await HTTPProbe.get(port: port, target).status == 200)
                 }
+
                 let result = try await Shell.run(
                     [
                         try Binaries.etcdctl(), "--endpoints", "127.0.0.1:\(port)", "--command-timeout=1s",
@@ -169,6 +185,7 @@ extension ServerTests {
                 ["put", "none", "--ignore-value"], ["put", "a", "--ignore-value"], ["del", "nothing"],
                 ["del", "q", "--prev-kv"], ["get", "a", "--rev=9999"],
             ]
+
             try await withBothServers { martlet, etcd in
                 @Sendable func growth(
                     _ server: TestServer, _ run: @Sendable () async throws -> Void
@@ -177,16 +194,20 @@ extension ServerTests {
                     try await run()
                     return zip(try await operations(server), before).map { $0 - $1 }
                 }
+
                 for command in commands {
                     async let expected = growth(etcd) { _ = try await etcd.etcdctl(command) }
                     async let actual = growth(martlet) { _ = try await martlet.etcdctl(command) }
-                    let (ours, theirs) = (try await actual, try await expected)
+                    let ours = try await actual
+                    let theirs = try await expected
                     #expect(ours == theirs, "\(command)")
                 }
+
                 for script in scripts {
                     async let expected = growth(etcd) { _ = try await etcd.etcdctl(["txn"], input: script) }
                     async let actual = growth(martlet) { _ = try await martlet.etcdctl(["txn"], input: script) }
-                    let (ours, theirs) = (try await actual, try await expected)
+                    let ours = try await actual
+                    let theirs = try await expected
                     #expect(ours == theirs, "\(script)")
                 }
             }

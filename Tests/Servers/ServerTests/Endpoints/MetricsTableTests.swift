@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import Testing
@@ -25,6 +26,7 @@ extension ServerTests {
                 try await Self.exercise(server)
                 let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
                 let families = try Self.families(page)
+
                 #expect(Set(families.keys).subtracting(rows.keys).sorted() == [], "not in docs/reference/metrics.md")
                 #expect(Set(rows.keys).subtracting(families.keys).sorted() == [], "in docs/reference/metrics.md only")
                 for (name, family) in families {
@@ -42,14 +44,17 @@ extension ServerTests {
             try await withServer(.etcd, ["--metrics", "extensive"]) { server in
                 try await Self.exercise(server)
                 let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
+
                 for (name, family) in try Self.families(page) {
                     let isLeftOut = leftOut.contains { pattern in
                         pattern.hasSuffix("*") ? name.hasPrefix(pattern.dropLast()) : name == pattern
                     }
+
                     guard let row = rows[name] else {
                         #expect(isLeftOut, "\(name) is missing")
                         continue
                     }
+
                     #expect(!isLeftOut, "\(name) is there and left out")
                     #expect(row.type == family.type, "\(name)")
                     guard family.hasSamples, !Self.otherLabels.contains(name) else { continue }
@@ -68,8 +73,10 @@ extension ServerTests {
                         String($0.prefix { $0 != " " })
                     })
             }
+
             try await withBothServers(["--metrics", "extensive"]) { martlet, etcd in
-                let (ours, theirs) = (try await series(martlet), try await series(etcd))
+                let ours = try await series(martlet)
+                let theirs = try await series(etcd)
                 #expect(theirs.count > 500)
                 #expect(theirs.subtracting(ours).sorted().prefix(5) == [])
             }
@@ -85,11 +92,13 @@ extension ServerTests {
                         Double($0.dropFirst(sample.count + 1))
                     }
                 }
+
                 // etcdctl has made one put, one read and one grant. The version label comes from its client.
                 let put = "{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}"
                 for name in ["started", "msg_received", "msg_sent"] {
                     #expect(value("grpc_server_\(name)_total\(put)") == 1, "\(name)")
                 }
+
                 let version = try await server.etcdctl(["version"]).output
                 let spoken = version.split(separator: "\n").first { $0.hasPrefix("API version: ") }?.dropFirst(13)
                 let clients = "etcd_server_client_requests_total{client_api_version="
@@ -100,6 +109,7 @@ extension ServerTests {
                 #expect(
                     unary.first?.hasPrefix("\(clients)\"\(spoken ?? "?")") == true
                         || unary.first?.hasPrefix("\(clients)\"unknown\"") == true)
+
                 #expect(value("etcd_disk_wal_write_bytes_total") ?? 0 > 64)
                 #expect(value("etcd_debugging_lease_ttl_total_bucket{le=\"32\"}") == 0)
                 #expect(value("etcd_debugging_lease_ttl_total_bucket{le=\"64\"}") == 1)
@@ -130,10 +140,7 @@ extension ServerTests {
         // MARK: Reading the document
 
         private static func document() throws -> [Substring] {
-            let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-                .deletingLastPathComponent().deletingLastPathComponent()
-            let path = root.appendingPathComponent("docs/reference/metrics.md").path
-            return try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
+            try Repository.text(of: "docs/reference/metrics.md").split(separator: "\n")
         }
 
         /// The rows `| name | type | labels | meaning |` of the document.
@@ -145,6 +152,7 @@ extension ServerTests {
                 let labels = cells[2].split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
                 rows[cells[0].trimmingCharacters(in: ["`"])] = Family(type: cells[1], labels: Set(labels))
             }
+
             #expect(rows.count > 50)
             return rows
         }
@@ -159,6 +167,7 @@ extension ServerTests {
                     $0.trimmingCharacters(in: CharacterSet(charactersIn: " `"))
                 }
             }
+
             #expect(names.count > 5)
             return names
         }
@@ -186,6 +195,7 @@ extension ServerTests {
             let name = parts.map { String(sample.dropLast($0.count)) }.first { families[$0] != nil }
             let family = try #require(name, "a sample without a family: \(line)")
             families[family]?.hasSamples = true
+
             guard let open = line.firstIndex(of: "{"), let close = line.lastIndex(of: "}") else { return }
             // Label values never contain a comma or a quotation mark.
             for pair in line[line.index(after: open)..<close].split(separator: ",") {

@@ -9,6 +9,7 @@ extension ServerTests {
         private func start(_ files: Certificates, clientCertificates: Bool) async throws -> TestServer {
             try await files.issue("server", serial: 0x11)
             try await files.issue("client", serial: 0x22)
+
             var flags = ["--cert-file", files.certificate("server"), "--key-file", files.key("server")]
             if clientCertificates { flags += ["--client-cert-auth", "--trusted-ca-file", files.authority] }
             let server = try TestServer(.martlet, flags, scheme: "https")
@@ -39,12 +40,15 @@ extension ServerTests {
         func serverOnly() async throws {
             let files = try await Certificates()
             let server = try await start(files, clientCertificates: false)
+
             let put = try await etcdctl(server, files, client: nil, ["put", "a", "b"])
             #expect(put.exitStatus == 0, "\(put.errors)")
             #expect(try await etcdctl(server, files, client: nil, ["get", "a"]).output == "a\nb\n")
+
             // A client that trusts only another authority closes the connection.
             let others = try await Certificates(name: "other CA")
             #expect(try await isRefused(server, others, client: nil))
+
             await finish(server, [files, others])
         }
 
@@ -53,14 +57,17 @@ extension ServerTests {
             let files = try await Certificates()
             let server = try await start(files, clientCertificates: true)
             #expect(try await etcdctl(server, files, client: files, ["put", "a", "b"]).exitStatus == 0)
+
             // The client has another authority's certificate but trusts the server.
             let others = try await Certificates(name: "other CA")
             try await others.issue("client", serial: 5)
             async let nobody = isRefused(server, files, client: nil)
             async let stranger = isRefused(server, files, client: others)
             let refused = try await [nobody, stranger]
+
             #expect(refused == [true, true])
             #expect(try await etcdctl(server, files, client: files, ["get", "a"]).output == "a\nb\n")
+
             await finish(server, [files, others])
         }
 
@@ -71,7 +78,9 @@ extension ServerTests {
             let others = try await Certificates(name: "other CA")
             try await others.issue("client", serial: 5)
             let server = try await start(files, clientCertificates: true)
-            let (plain, secure) = ("http://127.0.0.1:\(server.clientPort)", server.endpoint)
+
+            let plain = "http://127.0.0.1:\(server.clientPort)"
+            let secure = server.endpoint
             func ask(_ endpoint: String, _ flags: [String]) async throws -> String {
                 // A client that waited for these limits would exceed that of `Tool.run`.
                 let result = try await Tool.run(
@@ -80,12 +89,14 @@ extension ServerTests {
                 #expect(result.exitStatus != 0)
                 return result.errors
             }
+
             let ours = ["--cacert", files.authority]
             let stranger = ["--cert", others.certificate("client"), "--key", others.key("client")]
             #expect(try await ask(secure, ours).contains("certificate required"))
             #expect(try await ask(secure, ours + stranger).contains("unknown CA"))
             #expect(try await ask(secure, ["--cacert", others.authority]).contains("was refused"))
             #expect(try await ask(plain, []).contains("TLS"))
+
             for reason in ["the client gave no certificate", "does not look like a TLS handshake", "unknown CA"] {
                 try await eventually("the log has: \(reason)") {
                     server.logText.split(separator: "\n").contains {
@@ -95,6 +106,7 @@ extension ServerTests {
                 }
             }
             await finish(server, [files, others])
+
             try await withServer { server in
                 let errors = try await ask("https://127.0.0.1:\(server.clientPort)", [])
                 #expect(errors.contains("plain HTTP"), "\(errors)")
@@ -108,6 +120,7 @@ extension ServerTests {
             let server = try await start(files, clientCertificates: true)
             #expect(try await etcdctl(server, files, client: files, ["put", "a", "a"]).exitStatus == 0)
             let descriptors = server.descriptorCount
+
             for bytes in [
                 Array("GET /health HTTP/1.1\r\nHost: x\r\n\r\n".utf8), Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8),
                 [0x16, 0x03, 0x01, 0x40, 0x00, 0x01], [UInt8](repeating: 0xff, count: 5000), [0],
@@ -120,6 +133,7 @@ extension ServerTests {
                 }
                 #expect(!String(decoding: answer, as: UTF8.self).contains("health"))
             }
+
             #expect(try await etcdctl(server, files, client: files, ["put", "a", "b"]).exitStatus == 0)
             try await eventually("the connections are gone") {
                 server.descriptorCount <= descriptors + 2
@@ -132,6 +146,7 @@ extension ServerTests {
             let files = try await Certificates()
             let server = try await start(files, clientCertificates: true)
             #expect(try await Certificates.serial(port: server.clientPort, files, client: "client") == "serial=11")
+
             let output = server.folder.path("watch")
             let watch = try ChildProcess(
                 [

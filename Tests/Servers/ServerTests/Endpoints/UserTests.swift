@@ -39,6 +39,7 @@ extension ServerTests {
             let key = folder.path("key.pem")
             let made = try await Shell.run(["openssl", "genpkey", "-out", key] + arguments)
             #expect(made.exitStatus == 0, "\(made.errors)")
+
             let token = "jwt,priv-key=\(key),sign-method=\(method),ttl=10m"
             try await withBothServers(["--auth-token", token, "--bcrypt-cost=4"]) { martlet, etcd in
                 for (giver, taker) in [(martlet, etcd), (etcd, martlet)] {
@@ -49,15 +50,18 @@ extension ServerTests {
                             await client.close()
                         }
                     }
+
                     let plain = try giver.client()
                     let answer = try await plain.authenticate(.with { ($0.name, $0.password) = ("root", "pw") })
                     let taking = try Self.client(taker, token: answer.token)
                     _ = try await taking.put(.with { $0.key = Data("a".utf8) })
+
                     // A token with a truncated signature is invalid.
                     let forging = try Self.client(taker, token: String(answer.token.dropLast(40)))
                     await #expect(throws: ClientError(.unauthenticated, "etcdserver: invalid auth token")) {
                         _ = try await forging.put(.with { $0.key = Data("a".utf8) })
                     }
+
                     for client in [plain, taking, forging] { await client.close() }
                 }
             }
@@ -69,6 +73,7 @@ extension ServerTests {
             try await files.issue("server", serial: 1)
             try await files.issue("root", serial: 2, commonName: "root")
             try await files.issue("ann", serial: 3, commonName: "ann")
+
             let server = try TestServer(
                 .martlet,
                 [
@@ -76,6 +81,7 @@ extension ServerTests {
                     "--trusted-ca-file", files.authority,
                 ], scheme: "https")
             try await server.start()
+
             func tool(_ user: String, _ line: String) async throws -> Shell.Result {
                 try await Tool.run(
                     [
@@ -83,13 +89,18 @@ extension ServerTests {
                         "--key", files.key(user),
                     ] + line.split(separator: " ").map(String.init))
             }
+
             for line in [
                 "user add root --no-password", "user add ann --no-password", "role add r",
                 "role grant-permission r read a", "user grant-role ann r", "auth enable", "put a b",
-            ] { #expect(try await tool("root", line).exitStatus == 0, "\(line)") }
+            ] {
+                #expect(try await tool("root", line).exitStatus == 0, "\(line)")
+            }
+
             #expect(try await tool("ann", "get a").output == "a\nb\n")
             #expect(try await tool("ann", "put a c").errors == "Error: etcdserver: permission denied\n")
             #expect(try await tool("server", "get a").errors == "Error: etcdserver: permission denied\n")
+
             await server.discard()
             files.folder.remove()
         }

@@ -24,14 +24,18 @@ extension ServerTests {
                     ("auth/role/grant", #"{"name":"r","perm":{"permType":2,"key":"YS8=","range_end":"YTA="}}"#),
                     ("auth/user/grant", #"{"user":"ann","role":"r"}"#), ("lease/grant", #"{"TTL":600,"ID":1}"#),
                     ("lease/grant", #"{"TTL":600,"ID":2}"#), (path, #"{"name":"YQ==","lease":1}"#),
-                ] { #expect(try await server.gateway(path, body, token: root).status == 200, "\(path)") }
+                ] {
+                    #expect(try await server.gateway(path, body, token: root).status == 200, "\(path)")
+                }
 
                 let first = try await server.token(of: "ann")
                 async let standby = server.gateway(path, #"{"name":"YQ==","lease":2}"#, token: first)
                 try await waitForKeys(2, server, isAuthenticated: true)
+
                 // A new password ends all tokens of the user, as their time would.
                 _ = try await server.gateway("auth/user/changepw", #"{"name":"ann","password":"p"}"#, token: root)
                 #expect(try await server.gateway(path, #"{"name":"YQ=="}"#, token: first).status != 200)
+
                 _ = try await server.gateway("lease/revoke", #"{"ID":1}"#, token: root)
                 let granted = try await standby
                 #expect(granted.status == 200)
@@ -40,10 +44,12 @@ extension ServerTests {
                 let second = try await server.token(of: "ann")
                 async let refused = server.gateway(path, #"{"name":"YQ=="}"#, token: second)
                 try await waitForKeys(2, server, isAuthenticated: true)
+
                 _ = try await server.gateway("auth/user/revoke", #"{"name":"ann","role":"r"}"#, token: root)
                 _ = try await server.gateway("lease/revoke", #"{"ID":2}"#, token: root)
                 let refusal = try await refused
                 #expect(refusal.body.contains("permission denied"))
+
                 try await eventually("no key is left") {
                     let answer = try await server.gateway(
                         "kv/range", #"{"key":"YS8=","range_end":"YTA="}"#, token: root)
@@ -64,21 +70,29 @@ extension ServerTests {
                         }
                         try await waitForKeys(id, server)
                     }
+
                     let holder = try await waiters.next()
                     #expect(holder?.0 == 1)
                     #expect(
                         try await HTTPProbe.metric(port: server.clientPort, "etcd_debugging_mvcc_watcher_total") <= 16)
+
+                    // Every second waiter loses its lease.
                     for id in stride(from: count, to: 0, by: -2) {
                         _ = try await server.gateway("lease/revoke", #"{"ID":\#(100 - id)}"#)
                         guard let (waiter, answer) = try await waiters.next() else { throw TestFailure("no waiter") }
-                        #expect(waiter == id && answer.body.contains("session is expired"))
+                        #expect(waiter == id)
+                        #expect(answer.body.contains("session is expired"))
                     }
+
+                    // The others get the lock one after another.
                     for id in stride(from: 3, to: count, by: 2) {
                         _ = try await server.gateway("lease/revoke", #"{"ID":\#(100 - (id - 2))}"#)
                         guard let (waiter, answer) = try await waiters.next() else { throw TestFailure("no waiter") }
-                        #expect(waiter == id && answer.status == 200)
+                        #expect(waiter == id)
+                        #expect(answer.status == 200)
                     }
                 }
+
                 #expect(try await HTTPProbe.metric(port: server.clientPort, "etcd_debugging_mvcc_watcher_total") == 0)
             }
         }

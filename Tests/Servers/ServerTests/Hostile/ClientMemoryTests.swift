@@ -8,8 +8,8 @@ import SwiftProtobuf
 import Testing
 
 extension ServerTests {
-    /// Clients that send requests without reading the answers, or never complete their requests. All of them share one
-    /// memory budget, and the memory is released later.
+    /// Clients that send requests without reading the responses, or never complete their requests. All of them share
+    /// one memory budget, and the memory is released later.
     @Suite("memory of clients") struct ClientMemory {
         /// The budget of 256 MiB, and an allowance for the rest of the process.
         private static let growthMax = 400 << 20
@@ -22,24 +22,32 @@ extension ServerTests {
         ) async throws {
             let client = try server.client()
             try await client.put("a", "b")
+
             let before = server.memory("RssAnon")
             let peak = NIOLockedValueBox(before)
             let watching = Task {
                 while !Task.isCancelled {
                     peak.withLockedValue { $0 = max($0, server.memory("RssAnon")) }
                     // The last put may be cancelled.
-                    do { try await client.put("a", "c") } catch { if !Task.isCancelled { throw error } }
+                    do {
+                        try await client.put("a", "c")
+                    } catch {
+                        if !Task.isCancelled { throw error }
+                    }
                     try? await Task.sleep(for: .milliseconds(10))
                 }
             }
+
             var sockets = try await body()
             // The server may still be working on what the clients have sent.
             try await eventually("the server holds memory") { peak.withLockedValue { $0 } - before >= growthMin }
             watching.cancel()
             try await watching.value
+
             let growth = peak.withLockedValue { $0 } - before
             #expect(growth < growthMax, "anonymous memory grew by \(growth >> 20) MiB")
             #expect(sockets.count > 0)
+
             sockets = []
             try await eventually("the memory has come back") { server.memory("RssAnon") < before + (64 << 20) }
             await client.close()
@@ -76,6 +84,7 @@ extension ServerTests {
                             // The server's flow-control windows are valid after its settings are acknowledged.
                             _ = socket.receive()
                             try socket.send(RawCall.frame(type: 4, flags: 1, stream: 0, []))
+
                             for stream in (0..<36).map({ UInt32(2 * $0 + 1) }) {
                                 var bytes = RawCall.frame(
                                     type: 1, flags: 4, stream: stream, RawCall.headers("/etcdserverpb.KV/Put"))
@@ -97,12 +106,16 @@ extension ServerTests {
             try await withServer { server in
                 let client = try server.client()
                 try await client.put("/big/0", Data(count: 1000))
-                let (port, connections, streams) = (server.clientPort, 100, 5)
+
+                let port = server.clientPort
+                let connections = 100
+                let streams = 5
                 let recorder = try await WatchRecorder(client)
                 try await recorder.create(EtcdClient.watchRequest("/big/", from: 0, id: 1))
                 let message = try Etcdserverpb_WatchRequest.with {
                     $0.createRequest = EtcdClient.watchRequest("/big/", from: 0, id: 1)
                 }.serializedData()
+
                 // Every stream waits with an event of a megabyte, which all of them share.
                 try await measure(server) {
                     let sockets = try await onThread {
@@ -112,6 +125,7 @@ extension ServerTests {
                             bytes += RawCall.frame(
                                 type: 4, flags: 0, stream: 0, [0, 4] + RawCall.bigEndian(0x7fff_ffff))
                             bytes += RawCall.frame(type: 8, flags: 0, stream: 0, RawCall.bigEndian(0x7fff_0000))
+
                             for stream in (0..<streams).map({ UInt32(2 * $0 + 1) }) {
                                 bytes += RawCall.frame(
                                     type: 1, flags: 4, stream: stream, RawCall.headers("/etcdserverpb.Watch/Watch"))
@@ -122,6 +136,7 @@ extension ServerTests {
                             return socket
                         }
                     }
+
                     try await eventually("all watch") {
                         let page = try await HTTPProbe.get(port: port, "/metrics").body
                         return page.contains("\netcd_debugging_mvcc_watcher_total \(connections * streams + 1)\n")
@@ -130,6 +145,7 @@ extension ServerTests {
                     for number in 0..<12 { try await client.put("/big/\(number % 10)", value) }
                     return sockets
                 }
+
                 // A client that reads its events misses none.
                 try await eventually("the quick watcher has everything") { recorder.count == 13 }
                 await client.close()
@@ -142,11 +158,13 @@ extension ServerTests {
                 let client = try server.client()
                 try await client.put("/big", Data(count: 1_000_000))
                 let port = server.clientPort
+
                 try await measure(server, growthMin: 32 << 20) {
                     try await onThread {
                         let socket = try RawSocket(port: port, timeoutSeconds: 1)
                         var bytes = RawCall.preface + RawCall.frame(type: 4, flags: 0, stream: 0, [])
                         bytes += RawCall.frame(type: 8, flags: 0, stream: 0, RawCall.bigEndian(0x7fff_0000))
+
                         let request: [UInt8] = [0] + RawCall.bigEndian(6) + [0x0a, 4] + Array("/big".utf8)
                         for stream in (0..<600).map({ UInt32(2 * $0 + 1) }) {
                             bytes += RawCall.frame(
@@ -154,6 +172,7 @@ extension ServerTests {
                             bytes += RawCall.frame(type: 0, flags: 1, stream: stream, request)
                         }
                         try socket.send(bytes)
+
                         // Reads all incoming data, but never extends the flow-control window.
                         while let part = socket.receive(atMost: 1 << 20), !part.isEmpty {}
                         return [socket]
@@ -169,6 +188,7 @@ extension ServerTests {
             try await withServer { server in
                 let client = try server.client()
                 try await client.put("/k/0", "v")
+
                 let watches = try await withThrowingTaskGroup(of: Bool.self) { group in
                     for number in 0..<6000 {
                         group.addTask {
@@ -179,6 +199,7 @@ extension ServerTests {
                             return try await answers.next()?.events.isEmpty == false
                         }
                     }
+
                     try await eventually("all watch") {
                         let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
                         return page.contains("\netcd_debugging_mvcc_watcher_total 6000\n")
@@ -186,6 +207,7 @@ extension ServerTests {
                     for number in 0..<100 { try await client.put("/k/\(number)", "v") }
                     return try await group.reduce(0) { $0 + ($1 ? 1 : 0) }
                 }
+
                 #expect(watches == 6000)
                 await client.close()
             }

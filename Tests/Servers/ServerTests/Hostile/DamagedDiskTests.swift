@@ -20,6 +20,7 @@ extension ServerTests {
             let client = try server.client()
             for number in 0..<20 { try await client.put("key\(number)", "value") }
             await client.close()
+
             // After a clean restart the store has these writes.
             await server.terminate()
             try await server.start()
@@ -27,16 +28,20 @@ extension ServerTests {
             for number in 0..<20 { try await again.put("later\(number)", "value") }
             await again.close()
             await server.killHard()
+
             let segment = try #require(try files(server, "wal", ".wal").last)
             let handle = try #require(FileHandle(forUpdatingAtPath: segment))
             try handle.truncate(atOffset: 2500)
             try handle.close()
+
             try server.launch()
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
             let log = server.logText
-            #expect(log.contains("\(segment), offset 2500") && log.contains("are lost"), "\(server.logTail)")
+            #expect(log.contains("\(segment), offset 2500"), "\(server.logTail)")
+            #expect(log.contains("are lost"), "\(server.logTail)")
             let data = server.folder.path("data")
             #expect(log.contains("martletctl snapshot restore --salvage \(data) --data-dir \(data) --replace"))
+
             try await Tool.succeed(["snapshot", "restore", "--salvage", data, "--data-dir", data, "--replace"])
             try await server.start()
             let last = try server.client()
@@ -54,6 +59,7 @@ extension ServerTests {
             for number in 0..<33 { try await client.put("key\(number)", String(repeating: "v", count: 1 << 20)) }
             await client.close()
             await server.terminate()
+
             let store = server.folder.path("data/member/snap/db")
             let file = try #require(FileHandle(forUpdatingAtPath: store))
             let offset = try #require(try file.readToEnd()?.range(of: Data(needle.utf8))).lowerBound
@@ -62,6 +68,7 @@ extension ServerTests {
                 try file.write(contentsOf: Data(text.utf8))
             }
             try overwrite(with: "noodle")
+
             for isKnown in [false, true, true] {
                 try server.launch()
                 #expect(await server.waitForEnd(within: .seconds(60)) == 1)
@@ -69,6 +76,7 @@ extension ServerTests {
                 #expect(log.contains("the data file \(store) is damaged: record of revision 2.0"), "\(log)")
                 #expect(log.contains("opened the data directory") == !isKnown, "\(log)")
             }
+
             try overwrite(with: "needle")
             try file.close()
             try await server.start()
@@ -87,10 +95,12 @@ extension ServerTests {
             await client.close()
             await server.terminate()
             try await server.start()
+
             let store = try #require(try files(server, "snap", "db").first)
             let handle = try #require(FileHandle(forUpdatingAtPath: store))
             try handle.truncate(atOffset: 8192)
             try handle.close()
+
             let reader = try server.client(timeoutSeconds: 5)
             _ = try? await reader.get("key7")
             await reader.close()
@@ -98,6 +108,7 @@ extension ServerTests {
             // The path comes from the system and has no double slashes.
             #expect(server.logText.contains("/data/member/snap/db was cut off"), "\(server.logTail)")
             #expect(try files(server, "snap", "damaged").count == 1)
+
             try server.launch()
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
             #expect(server.logText.contains("the data file \(store) is damaged"), "\(server.logTail)")

@@ -22,23 +22,27 @@ extension ServerTests {
                 let value = Data(repeating: 1, count: 60_000)
                 var revision: Int64 = 0
                 for number in 0..<400 { revision = try await client.put("/d/\(number % 20)", value) }
+
                 // A defragment first persists waiting data and removes compacted records, but it has a time limit.
                 try await eventually("the file has grown") {
                     _ = try await client.defragment()
                     let full = try await client.status()
                     return full.dbSize > 24_000_000 && full.dbSizeInUse > 24_000_000
                 }
+
                 try await client.compact(revision)
                 try await eventually("the file is small") {
                     _ = try await client.defragment()
                     let small = try await client.status()
                     return small.dbSizeInUse < 2_000_000 && small.dbSize < 3_000_000
                 }
+
                 #expect(Self.storeBytes(server) < 3_000_000)
                 let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
                 let line = page.split(separator: "\n").first { $0.hasPrefix("etcd_mvcc_db_total_size_in_bytes ") }
                 let told = try #require(line?.split(separator: " ").last.flatMap { Double($0) })
                 #expect(told < 3_000_000)
+
                 for number in 0..<20 { #expect(try await client.get("/d/\(number)").kvs.first?.value == value) }
                 await client.close()
             }
@@ -62,7 +66,8 @@ extension ServerTests {
                 let elsewhere = server.folder.path("elsewhere")
                 #expect(symlink(elsewhere, store + ".rewrite") == 0)
                 #expect(try await Shell.run(tool).exitStatus == 0)
-                #expect(inode() != original && access(elsewhere, F_OK) != 0)
+                #expect(inode() != original)
+                #expect(access(elsewhere, F_OK) != 0)
                 let rewritten = inode()
 
                 try await server.start()
@@ -82,12 +87,14 @@ extension ServerTests {
             let server = try TestServer(.martlet)
             var random = PRNG(seed: 20_261_123)
             var ledger = Ledger()
+
             do {
                 var round = 0
                 // A slow disk gets more rounds, so that there is enough acknowledged data.
                 while round < 8 || ledger.acknowledgedCount <= 40 {
                     try await server.start()
                     try await ledger.check(server)
+
                     let client = try server.client(timeoutSeconds: 1)
                     let compacting = Task { await Self.compactAndDefragment(client) }
                     let end = ContinuousClock.now + .milliseconds(random.next(in: 100..<600))
@@ -95,12 +102,14 @@ extension ServerTests {
                         try? await Task.sleep(until: end)
                         await server.killHard()
                     }
+
                     await ledger.write(client)
                     round += 1
                     await killing.value
                     await compacting.value
                     await client.close()
                 }
+
                 try await server.start()
                 try await ledger.check(server)
             } catch {
@@ -122,24 +131,30 @@ extension ServerTests {
         private static func fillAndEmpty(_ server: TestServer) async throws {
             let client = try server.client()
             let value = Data(repeating: 2, count: 100_000)
+
             var refusal: ClientError?
             var acknowledged = 0
             while refusal == nil {
                 refusal = await failure { try await client.put("/f/\(acknowledged % 10)", value) }
                 if refusal == nil { acknowledged += 1 }
             }
+
             #expect(refusal?.message == "etcdserver: mvcc: database space exceeded")
-            #expect(acknowledged > 300 && server.isRunning)
+            #expect(acknowledged > 300)
+            #expect(server.isRunning)
             let revision = try await client.status().header.revision
             #expect(revision == Int64(acknowledged) + 1)
+
             try await client.compact(revision, isPhysical: true)
             _ = try await client.defragment()
             #expect(try await client.status().dbSize < 4_000_000)
             try await eventually("writes are taken again") {
                 await failure { try await client.put("/f/more", value) } == nil
             }
+
             for key in 0..<10 { #expect(try await client.get("/f/\(key)").kvs.first?.value == value) }
             await client.close()
+
             await server.killHard()
             try await server.start()
             let again = try server.client()
@@ -147,14 +162,16 @@ extension ServerTests {
             await again.close()
         }
 
-        /// Repeats both calls until the server ends.
+        /// Repeats both calls until the server exits.
         private static func compactAndDefragment(_ client: EtcdClient) async {
             while true {
                 do {
                     let revision = try await client.status().header.revision
                     try? await client.compact(revision)
                     _ = try await client.defragment()
-                } catch { return }
+                } catch {
+                    return
+                }
             }
         }
     }
@@ -176,7 +193,8 @@ private struct Ledger {
     mutating func write(_ client: EtcdClient) async {
         while true {
             sent += 1
-            let (key, number) = (sent % Self.keys, sent)
+            let key = sent % Self.keys
+            let number = sent
             guard (try? await client.put("/l/\(key)", Self.value(number))) != nil else { return }
             acknowledged[key] = number
             acknowledgedCount += 1
@@ -194,6 +212,7 @@ private struct Ledger {
                 throw TestFailure("key \(key) has value \(found), and \(number) was acknowledged")
             }
         }
+
         _ = try await client.hashKV()
         await client.close()
     }

@@ -4,7 +4,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
-    /// Tests how the process ends, and that nothing prevents it.
+    /// Tests how the process exits, and that nothing prevents it.
     @Suite("ends") struct Ends {
         /// A pipe that is always full.
         private final class FullPipe {
@@ -16,6 +16,7 @@ extension ServerTests {
                 guard mkfifo(path, 0o600) == 0 else { throw TestFailure("no pipe: \(errno)") }
                 descriptor = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC)
                 guard descriptor >= 0 else { throw TestFailure("no pipe: \(errno)") }
+
                 let bytes = [UInt8](repeating: 0x2e, count: 4096)
                 while write(descriptor, bytes, bytes.count) > 0 {}
                 while write(descriptor, bytes, 1) > 0 {}
@@ -27,6 +28,7 @@ extension ServerTests {
         @Test("the process ends by the signal that it received", arguments: [SIGTERM, SIGINT])
         func bySignal(_ signal: Int32) async throws {
             let server = try await TestServer.started()
+
             server.signal(signal)
             #expect(await server.waitForEnd(within: .seconds(60)) == 128 + signal)
             #expect(server.logText.contains("stopped"))
@@ -40,6 +42,7 @@ extension ServerTests {
             try await forEach(0..<3, atOnce: 3) { _ in
                 let server = try TestServer(.martlet, environment: ["SWIFTNIO_STRICT": "1"])
                 try await server.start()
+
                 let port = server.clientPort
                 let asking = Task {
                     await withTaskGroup(of: Void.self) { group in
@@ -54,8 +57,10 @@ extension ServerTests {
                 }
                 let client = try server.client(timeoutSeconds: 1)
                 for number in 0..<20 { try await client.put("a", "\(number)") }
+
                 #expect(await server.terminate() == 128 + SIGTERM, "\(server.logTail)")
                 #expect(!server.logText.contains("Cannot schedule tasks"))
+
                 asking.cancel()
                 await asking.value
                 await client.close()
@@ -69,13 +74,17 @@ extension ServerTests {
             let pipe = try FullPipe(in: server.folder)
             try server.launch(errors: pipe.path)
             try await server.waitUntilServing()
+
             let client = try server.client()
             try await client.put("a", "b")
             await client.close()
+
             #expect(await server.terminate(within: .seconds(60)) == 128 + SIGTERM)
+
             // A full pipe must not block the exit after a failed start either.
             try server.launch(["--max-txn-ops", "many"], errors: pipe.path)
             #expect(await server.waitForEnd(within: .seconds(60)) == 2)
+
             withExtendedLifetime(pipe) {}
             await server.discard()
         }

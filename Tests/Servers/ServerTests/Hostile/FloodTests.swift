@@ -21,6 +21,7 @@ extension ServerTests {
                     let many = Array(repeatElement(frame, count: 500).joined())
                     return { _ in many }
                 }
+
                 switch self {
                 case .resets:
                     return (
@@ -46,8 +47,8 @@ extension ServerTests {
             }
         }
 
-        /// A flood lasts at least one second, and until other clients have had this many answers. If they get none, the
-        /// test does not end.
+        /// A flood lasts at least one second, and until other clients have had this many responses. If they get none,
+        /// the test does not end.
         private static let servedMin = 50
 
         @Test("the server withstands a flood or closes the connection")
@@ -61,6 +62,7 @@ extension ServerTests {
                 let client = try server.client()
                 try await client.put("a", "b")
                 let before = server.memory("RssAnon")
+
                 let port = server.clientPort
                 let served = NIOLockedValueBox(0)
                 let isOver = NIOLockedValueBox(false)
@@ -70,6 +72,7 @@ extension ServerTests {
                     try socket.send(RawCall.preface + RawCall.frame(type: 4, flags: 0, stream: 0, []))
                     let frames = flood.frames
                     try socket.send(frames.opening)
+
                     let end = ContinuousClock.now + .seconds(1)
                     var number = 0
                     // The client never reads. If the server closes the connection, the next send fails.
@@ -78,6 +81,7 @@ extension ServerTests {
                         number += 1
                     }
                 }
+
                 var number = 0
                 do {
                     while !isOver.withLockedValue({ $0 }) || number < Self.servedMin {
@@ -91,6 +95,7 @@ extension ServerTests {
                     throw error
                 }
                 try await flooding
+
                 let growth = server.memory("RssAnon") - before
                 // Open streams have no limit of their own. They use the budget for all clients, 256 MiB.
                 let growthMax = flood == .openStreams ? 256 << 20 : 64 << 20

@@ -15,19 +15,23 @@ extension ServerTests {
             try await withServer(.martlet, ["--quota-backend-bytes", String(16 << 20)]) { server in
                 let client = try server.client()
                 let value = Data(repeating: 1, count: 500_000)
+
                 var refusal: ClientError?
                 for number in 0..<200 where refusal == nil {
                     refusal = await failure { try await client.put("/q/\(number)", value) }
                 }
                 #expect(refusal?.code == .resourceExhausted)
                 #expect(refusal?.message == "etcdserver: mvcc: database space exceeded")
+
                 try await eventually("the alarm") {
                     try await server.etcdctl(["alarm", "list"]).output.contains("alarm:NOSPACE")
                 }
                 let health = try await HTTPProbe.get(port: server.clientPort, "/health")
-                #expect(health.status == 503 && health.body.contains("ALARM NOSPACE"))
+                #expect(health.status == 503)
+                #expect(health.body.contains("ALARM NOSPACE"))
                 #expect(try await HTTPProbe.get(port: server.clientPort, "/health?exclude=NOSPACE").status == 200)
                 #expect(try await HTTPProbe.get(port: server.clientPort, "/livez").status == 200)
+
                 // Requests that do not grow the store still work.
                 #expect(try await client.get("/q/0").kvs.count == 1)
                 var grant = Etcdserverpb_LeaseGrantRequest()
@@ -43,6 +47,7 @@ extension ServerTests {
                 let deleted = try await client.deleteRange(deletion)
                 #expect(deleted.deleted > 10)
                 try await client.compact(deleted.header.revision)
+
                 try await eventually("the alarm clears by itself") {
                     try await server.etcdctl(["alarm", "list"]).output.isEmpty
                 }
@@ -64,15 +69,20 @@ extension ServerTests {
         private static func checkAlarm(_ server: TestServer, _ client: EtcdClient) async throws {
             let status = try await client.status()
             let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
-            #expect(alarms.map(\.alarm) == [.nospace] && alarms.first?.memberID == status.header.memberID)
+            #expect(alarms.map(\.alarm) == [.nospace])
+            #expect(alarms.first?.memberID == status.header.memberID)
             #expect(status.errors.contains("memberID:\(status.header.memberID) alarm:NOSPACE "))
+
             let health = try await HTTPProbe.get(port: server.clientPort, "/health")
-            #expect(health.status == 503 && health.body.contains("ALARM NOSPACE"))
+            #expect(health.status == 503)
+            #expect(health.body.contains("ALARM NOSPACE"))
             for target in ["/health?exclude=NOSPACE&serializable=true", "/livez"] {
                 #expect(try await HTTPProbe.get(port: server.clientPort, target).status == 200, "\(target)")
             }
             let ready = try await HTTPProbe.get(port: server.clientPort, "/readyz")
-            #expect(ready.status == 200 && ready.body.contains("disk_space"))
+            #expect(ready.status == 200)
+            #expect(ready.body.contains("disk_space"))
+
             let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
             #expect(!page.contains("\netcd_server_proposals_failed_total 0\n"))
         }
@@ -81,17 +91,21 @@ extension ServerTests {
             let client = try server.client()
             try await client.put("first", "x")
             var acknowledged = 0
+
             // A large file uses the remaining space except for 4 MB.
             let ballast = mount.path("ballast")
             _ = try await Shell.run(["sh", "-c", "head -c 400M /dev/zero > '\(ballast)'; truncate -s -4M '\(ballast)'"])
+
             var refusal: ClientError?
             for number in 0..<2000 where refusal == nil {
                 refusal = await failure { try await client.put("/disk/\(number)", Data(count: 200_000)) }
                 if refusal == nil { acknowledged += 1 }
             }
+
             #expect(refusal?.code == .resourceExhausted, "\(refusal.debugDescription)")
             #expect(server.isRunning)
             try await Self.checkAlarm(server, client)
+
             // Reads continue while the disk is full.
             for _ in 0..<10 {
                 #expect(try await client.get("first").kvs.count == 1)
@@ -100,6 +114,7 @@ extension ServerTests {
             }
             #expect(server.isRunning)
             #expect(try await client.list("/disk/", countOnly: true).count >= Int64(acknowledged))
+
             try FileManager.default.removeItem(atPath: ballast)
             try await eventually("writes are taken again") {
                 await failure { try await client.put("recovered", "x") } == nil
@@ -108,6 +123,7 @@ extension ServerTests {
                 try await HTTPProbe.get(port: server.clientPort, "/health").status == 200
             }
             await client.close()
+
             // All data still exists after a crash.
             await server.killHard()
             try await server.start()

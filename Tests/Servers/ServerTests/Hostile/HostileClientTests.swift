@@ -19,6 +19,7 @@ extension ServerTests {
                 let client = try server.client()
                 try await client.put("a", "b")
                 let descriptors = server.descriptorCount
+
                 let preface = RawCall.preface
                 let openings: [[UInt8]] = [
                     [], Array(preface.prefix(10)), preface, preface + [0, 0, 4],
@@ -31,6 +32,7 @@ extension ServerTests {
                     preface + RawCall.frame(type: 0, flags: 0, stream: 7, [1, 2, 3]),
                     [UInt8](repeating: 0x41, count: 70_000),
                 ]
+
                 var sockets = try await onThread {
                     try (0..<300).map { number in
                         let socket = try RawSocket(port: server.clientPort)
@@ -40,9 +42,11 @@ extension ServerTests {
                     }
                 }
                 #expect(sockets.count == 300)
+
                 for number in 0..<200 { try await client.put("a", "\(number)") }
                 sockets = []
                 try await eventually("the connections are gone") { server.descriptorCount <= descriptors + 2 }
+
                 #expect(try await client.get("a").kvs[0].value == Data("199".utf8))
                 await client.close()
             }
@@ -53,9 +57,11 @@ extension ServerTests {
             try await withServer { server in
                 let client = try server.client()
                 try await client.put("a", "b")
+
                 // A channel is one connection, and never makes another.
                 let channel = try await RPCChannel.connect(
                     to: .tcp(host: "127.0.0.1", port: server.clientPort), on: MultiThreadedEventLoopGroup.singleton)
+
                 let requests: [(path: StaticString, message: [UInt8], code: RPCCode)] = [
                     ("/etcdserverpb.KV/Range", [0x0a, 0xff, 0xff], .internal),
                     ("/etcdserverpb.KV/Put", [0xff], .internal),
@@ -69,16 +75,19 @@ extension ServerTests {
                 ]
                 var read = Etcdserverpb_RangeRequest()
                 read.key = Data("a".utf8)
+
                 for (path, message, code) in requests {
                     let refusal = await #expect(throws: RPCStatus.self, "\(path)") {
                         _ = try await channel.unary(RPCPath(path), message, deadline: .now() + .seconds(60))
                     }
                     #expect(refusal?.code == code, "\(path)")
+
                     let answer = try await channel.unary(
                         RPCPath("/etcdserverpb.KV/Range"), try read.serializedBytes(), deadline: .now() + .seconds(60))
                     #expect(
                         try Etcdserverpb_RangeResponse(serializedBytes: answer).kvs.map(\.value) == [Data("b".utf8)])
                 }
+
                 await channel.close()
                 #expect(try await client.get("a").header.revision == 2)
                 await client.close()
@@ -90,6 +99,7 @@ extension ServerTests {
             try await withServer { server in
                 let client = try server.client()
                 try await client.put("/big/0", Data(count: 1000))
+
                 var create = Etcdserverpb_WatchRequest()
                 create.createRequest = EtcdClient.watchRequest("/big/", from: 0, id: 1)
                 let message = try create.serializedData()
@@ -101,12 +111,14 @@ extension ServerTests {
                             receiveBufferBytes: 4096)
                     }
                 }
+
                 let quick = try await WatchRecorder(client)
                 try await quick.create(EtcdClient.watchRequest("/big/", from: 0, id: 1))
                 try await eventually("all watch") {
                     let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
                     return page.contains("\netcd_debugging_mvcc_watcher_total 41\n")
                 }
+
                 let before = server.memory("RssAnon")
                 // 300 MB are written in total, but the live data stays at 1 MB.
                 let value = Data(repeating: 7, count: 100_000)
@@ -114,6 +126,7 @@ extension ServerTests {
                     try await client.put("/big/\(number % 10)", value)
                     if number % 500 == 499 { try await client.compact(Int64(number)) }
                 }
+
                 let growth = server.memory("RssAnon") - before
                 #expect(growth < 256 << 20, "anonymous memory grew by \(growth >> 20) MiB")
                 try await eventually("the quick watcher has everything") { quick.count == 3001 }
@@ -122,7 +135,7 @@ extension ServerTests {
             }
         }
 
-        /// etcd holds several copies of each answer in memory. Martlet must not.
+        /// etcd holds several copies of each response in memory. Martlet must not.
         @Test("20 parallel lists of 100 MB grow the memory by at most 64 MiB")
         func parallelLists() async throws {
             try await withServer { server in
@@ -132,10 +145,12 @@ extension ServerTests {
                 list.key = Data("/list/".utf8)
                 list.rangeEnd = EtcdClient.prefixEnd("/list/")
                 let message = try list.serializedData()
+
                 // The store persists writes later. The memory for waiting writes must not be counted.
                 try await eventually("the writes are persisted") {
                     try await Self.isSettled(server)
                 }
+
                 let before = server.memory("RssAnon")
                 let peak = Task {
                     var peak = 0
@@ -145,6 +160,7 @@ extension ServerTests {
                     }
                     return peak
                 }
+
                 let port = server.clientPort
                 try await withThrowingTaskGroup(of: Int.self) { group in
                     for _ in 0..<20 {
@@ -158,6 +174,7 @@ extension ServerTests {
                     }
                     for try await bytes in group { #expect(bytes > 25_000 * 4096) }
                 }
+
                 peak.cancel()
                 let growth = await peak.value - before
                 #expect(growth <= 64 << 20, "anonymous memory grew by \(growth >> 20) MiB")
@@ -178,6 +195,7 @@ extension ServerTests {
             let client = try server.client()
             let recorder = try await WatchRecorder(client)
             try await recorder.create(EtcdClient.watchRequest("k", from: 1, id: 1))
+
             let acknowledged = NIOLockedValueBox([Data: Int64]())
             let writers = (0..<8).map { writer in
                 Task {
@@ -191,6 +209,7 @@ extension ServerTests {
                 }
             }
             try await eventually("the writers are at work") { acknowledged.withLockedValue { $0.count } > 20 }
+
             let status = await server.terminate()
             #expect(status == 0 || status == 128 + SIGTERM, "\(server.logTail)")
             for writer in writers {
@@ -199,13 +218,16 @@ extension ServerTests {
                 #expect(error.code == .unavailable || error.code == .cancelled || error.isDeadlineExceeded)
             }
             try await eventually("the watch has ended") { recorder.hasEnded }
+
             try await server.start()
             let reader = try server.client()
             let stored = try await reader.list("k")
             let revisions = Dictionary(uniqueKeysWithValues: stored.kvs.map { ($0.key, $0.modRevision) })
             #expect(acknowledged.withLockedValue { $0 }.allSatisfy { revisions[$0.key] == $0.value })
-            #expect(stored.kvs.allSatisfy { $0.value == $0.key && $0.version == 1 })
+            #expect(stored.kvs.allSatisfy { $0.value == $0.key })
+            #expect(stored.kvs.allSatisfy { $0.version == 1 })
             #expect(revisions.values.sorted() == Array(2...stored.header.revision))
+
             await reader.close()
             await client.close()
             await server.discard()

@@ -5,8 +5,8 @@ import MartletTestSupport
 struct SmallDisk {
     let folder: TestDirectory
 
-    /// Returns false if mounting is not allowed. It needs root, and some containers forbid it. `make test-servers` and CI run
-    /// as root.
+    /// Returns false if mounting is not allowed. It needs root, and some containers forbid it. `make test-servers` and
+    /// CI run as root.
     static func isPermitted() async throws -> Bool {
         guard let disk = try? await SmallDisk(megabytes: 1) else { return false }
         try await disk.remove()
@@ -22,6 +22,7 @@ struct SmallDisk {
             folder.remove()
             throw TestFailure("cannot mount: \(mounted.errors)")
         }
+
         Guardian.shared.watch(mount: folder.root)
     }
 
@@ -29,11 +30,15 @@ struct SmallDisk {
     static func withServer(megabytes: Int, _ body: (TestServer, SmallDisk) async throws -> Void) async throws {
         let disk = try await SmallDisk(megabytes: megabytes)
         let server = try TestServer(.martlet, dataFolder: disk.folder.root)
+
         var problem: (any Error)?
         do {
             try await server.start()
             try await body(server, disk)
-        } catch { problem = error }
+        } catch {
+            problem = error
+        }
+
         let tail = server.logTail
         await server.discard()
         try await disk.remove()

@@ -17,6 +17,7 @@ extension ServerTests {
             try await SmallDisk.withServer(megabytes: 96) { server, _ in
                 let client = try server.client()
                 try await client.put("/registry/masterleases/10.0.0.1", "x")
+
                 // Nobody compacts, and the versions take more than the whole disk.
                 for version in 0..<110 {
                     try await eventually("version \(version) is written") {
@@ -35,6 +36,7 @@ extension ServerTests {
                 var client = try server.client()
                 // The last acknowledged value of each key.
                 var held: [Int: Data] = [:]
+
                 for round in 0..<2 {
                     // A compaction frees the room in several parts.
                     var bytes = 0
@@ -42,15 +44,19 @@ extension ServerTests {
                         bytes += try await Self.fill(client, round, &held)
                         return bytes > 30_000_000
                     }
+
                     #expect(server.isRunning)
                     try await Self.check(client, held)
+
                     let revision = try await client.get("key/0").header.revision
                     try await client.compact(revision)
                 }
+
                 try await eventually("writes are taken again") {
                     await failure { try await client.put("key/again", "x") } == nil
                 }
                 await client.close()
+
                 await server.killHard()
                 try await server.start()
                 client = try server.client()
@@ -73,9 +79,11 @@ extension ServerTests {
                     #expect(refusal.code == .resourceExhausted, "\(refusal)")
                     return taken
                 }
+
                 held[key] = value
                 taken += value.count
             }
+
             throw TestFailure("a disk of 128 MiB took \(taken) bytes")
         }
 

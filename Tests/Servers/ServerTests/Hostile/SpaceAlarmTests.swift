@@ -32,15 +32,18 @@ extension ServerTests {
         private static func check(_ server: TestServer, _ filling: Filling) async throws {
             let client = try server.client()
             let refused = try await fill(client, filling)
-            #expect(refused.code == .resourceExhausted && refused.message == refusal, "\(filling): \(refused)")
+            #expect(refused.code == .resourceExhausted, "\(filling): \(refused)")
+            #expect(refused.message == refusal, "\(filling): \(refused)")
             try await checkAlarm(server, client, "\(filling)")
             #expect(await failure { try await client.put("other", "x") }?.message == refusal)
+
             // The alarm clears when there is room for the refused write. An operator can also clear it.
             let revision = try await client.delete("a")
             try await client.compact(revision, isPhysical: true)
             try await eventually("the alarm clears by itself after \(filling)") {
                 try await client.alarm(Etcdserverpb_AlarmRequest()).alarms.isEmpty
             }
+
             try await client.put("other", "x")
             #expect(try await HTTPProbe.get(port: server.clientPort, "/health").status == 200)
             await client.close()
@@ -72,13 +75,17 @@ extension ServerTests {
         private static func checkAlarm(_ server: TestServer, _ client: EtcdClient, _ what: String) async throws {
             let id = try await client.status().header.memberID
             let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
-            #expect(alarms.map(\.memberID) == [id] && alarms.first?.alarm == .nospace, "\(what): \(alarms)")
+            #expect(alarms.map(\.memberID) == [id], "\(what): \(alarms)")
+            #expect(alarms.first?.alarm == .nospace, "\(what): \(alarms)")
             #expect(try await client.status().errors == ["memberID:\(id) alarm:NOSPACE "])
+
             let health = try await HTTPProbe.get(port: server.clientPort, "/health")
-            #expect(health.status == 503 && health.body.contains("ALARM NOSPACE"), "\(what): \(health.body)")
+            #expect(health.status == 503, "\(what): \(health.body)")
+            #expect(health.body.contains("ALARM NOSPACE"), "\(what): \(health.body)")
             for target in ["/health?exclude=NOSPACE&serializable=true", "/livez", "/readyz"] {
                 #expect(try await HTTPProbe.get(port: server.clientPort, target).status == 200, "\(what): \(target)")
             }
+
             let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
             #expect(page.contains("etcd_debugging_server_alarms{alarm_type=\"NOSPACE\""))
             #expect(!page.contains("\netcd_server_proposals_failed_total 0\n"))
@@ -96,15 +103,18 @@ extension ServerTests {
                     }
                 }
                 #expect(refused?.message == Self.refusal)
+
                 var compactor = APIServerCompactor()
                 // The first round only records the revision, because the compactor's key does not exist yet.
                 try await compactor.round(client)
                 #expect(await failure { try await client.put("/registry/new", "x") }?.message == Self.refusal)
+
                 for object in try await client.list("/registry/").kvs {
                     let key = String(decoding: object.key, as: UTF8.self)
                     #expect(try await client.optimisticDelete(key, expected: object.modRevision).succeeded)
                 }
                 for _ in 0..<2 { try await compactor.round(client) }
+
                 try await eventually("writes are taken again") {
                     await failure { try await client.put("/registry/new", Data(count: 100_000)) } == nil
                 }

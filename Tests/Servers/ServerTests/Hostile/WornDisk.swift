@@ -1,8 +1,10 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 
-/// An ext4 file system in a file, on which a test changes blocks behind the page cache, or makes one unreadable. Needs root.
+/// An ext4 file system in a file, on which a test changes blocks behind the page cache, or makes one unreadable. Needs
+/// root.
 struct WornDisk {
     private static let blockCount = 32768
 
@@ -12,19 +14,27 @@ struct WornDisk {
     /// Runs `body` with a disk and a server, not yet started, whose data directory `data` is on it.
     static func withServer(_ body: (TestServer, WornDisk) async throws -> Void) async throws {
         guard await Rights.mayMount.value else { try Binaries.lack("needs root for a loop device") }
+
         let disk = WornDisk(folder: try TestDirectory("worn"))
-        let source = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../later-clock.c"
+        let source = Repository.path("Tests/Support/Shims/later-clock.c")
         Guardian.shared.watch(mount: disk.directory)
         try await disk.run(
             """
             clang -shared -fPIC -o later.so \(source)
             mkdir disk; truncate -s \(blockCount * 4096) image; mkfs.ext4 -q -b 4096 image; mount -o loop image disk
             """)
+
         let server = try TestServer(
             .martlet, dataFolder: disk.directory,
             environment: ["LD_PRELOAD": disk.folder.path("later.so"), "MARTLET_TEST_LATER": disk.folder.path("later")])
+
         var problem: (any Error)?
-        do { try await body(server, disk) } catch { problem = error }
+        do {
+            try await body(server, disk)
+        } catch {
+            problem = error
+        }
+
         let tail = server.logTail
         await server.discard()
         try await disk.unmount()
@@ -50,6 +60,7 @@ struct WornDisk {
         let last = Self.blockCount - 1
         try await run(locate(text, file) + "echo \"bmap /$file $((offset / 4096)) \(last)\" >commands")
         try await detach()
+
         try await run(
             """
             echo "setb \(last)" >>commands; debugfs -w -f commands image; mount -o loop image disk

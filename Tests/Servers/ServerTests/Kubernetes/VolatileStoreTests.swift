@@ -12,6 +12,7 @@ import Testing
 /// A durable member with a socket, and a volatile store beside it.
 private struct StorePair {
     static let key = "/martlet/volatile-store"
+    /// The step by which the revision rises at each start without data.
     static let life: Int64 = 100_000_000_000
 
     let durable: TestServer
@@ -25,13 +26,15 @@ private struct StorePair {
     init(durableFlags: [String]) throws {
         let folder = try TestDirectory("volatile")
         let durableSocket = "unix://" + folder.path("durable.sock")
-        let (clientPort, peerPort) = (try FreePorts.next(), try FreePorts.next())
+        let clientPort = try FreePorts.next()
+        let peerPort = try FreePorts.next()
         let url = "http://127.0.0.1:\(clientPort)"
         durable = try TestServer(
             .martlet, folder: try TestDirectory("durable"), clientPort: clientPort, peerPort: peerPort,
             arguments: ServerProcess.flags(name: "default", client: url, peer: "http://127.0.0.1:\(peerPort)") + [
                 "--data-dir", folder.path("disk"), "--listen-client-urls", "\(url),\(durableSocket)",
             ] + durableFlags)
+
         socket = "unix://" + folder.path("volatile.sock")
         volatile = try TestServer(
             .martlet, folder: folder, clientPort: 0, peerPort: 0, scheme: "unix",
@@ -39,6 +42,7 @@ private struct StorePair {
                 "--volatile-beside", durableSocket, "--volatile-revision-file", folder.path("revision"),
                 "--data-dir", folder.path("run"), "--listen-client-urls", socket, "--advertise-client-urls", socket,
             ])
+
         durableClient = try durable.client()
         var configuration = EtcdClient.Configuration(endpoints: [try #require(Endpoint(socket))])
         configuration.requestTimeout = .seconds(60)
@@ -48,7 +52,12 @@ private struct StorePair {
     static func run(durableFlags: [String] = [], _ body: (StorePair) async throws -> Void) async throws {
         let pair = try StorePair(durableFlags: durableFlags)
         var failure: (any Error)?
-        do { try await body(pair) } catch { failure = TestFailure("\(error)\n\(pair.volatile.logTail)") }
+        do {
+            try await body(pair)
+        } catch {
+            failure = TestFailure("\(error)\n\(pair.volatile.logTail)")
+        }
+
         await pair.client.close()
         await pair.durableClient.close()
         await pair.durable.discard()
@@ -63,6 +72,7 @@ private struct StorePair {
         try? FileManager.default.removeItem(atPath: volatile.logPath)
         if isReboot { try? FileManager.default.removeItem(atPath: folder.path("run")) }
         try await volatile.start()
+
         var revision: Int64?
         try await eventually("the client has connected again") {
             revision = try? await client.get("/lease").header.revision
@@ -75,8 +85,11 @@ private struct StorePair {
         await volatile.killHard()
         try? FileManager.default.removeItem(atPath: volatile.logPath)
         try volatile.launch(flags)
+
         let status = await volatile.waitForEnd(within: .seconds(60))
-        #expect(status != nil && status != 0 && volatile.logText.contains(text), "\(volatile.logTail)")
+        #expect(status != nil, "\(volatile.logTail)")
+        #expect(status != 0, "\(volatile.logTail)")
+        #expect(volatile.logText.contains(text), "\(volatile.logTail)")
     }
 
     func doctor() async throws -> String { try await Tool.run(["--endpoints", durable.endpoint, "doctor"]).output }
@@ -88,6 +101,7 @@ private struct StorePair {
 }
 
 extension ServerTests {
+    /// A second store keeps Kubernetes' Leases beside the durable one, and loses them at a reboot.
     @Suite("volatile store") struct VolatileStore {
         @Test("it keeps its keys through a restart, and starts above all served revisions after a reboot")
         func lives() async throws {
@@ -95,9 +109,11 @@ extension ServerTests {
                 let life = StorePair.life
                 try pair.volatile.launch()
                 try await pair.volatile.waitForLog("waiting for the durable store")
+
                 try await pair.durable.start()
                 try await pair.volatile.waitUntilServing()
                 #expect(try await pair.client.put("/lease", "held") == life + 1)
+
                 #expect(try await pair.restart(isReboot: false) == life + 1)
                 #expect(try await pair.client.get("/lease").count == 1)
 
@@ -131,17 +147,20 @@ extension ServerTests {
         @Test("it starts above a durable store with a high revision, and beside a full one")
         func highAndFull() async throws {
             try await StorePair.run(durableFlags: ["--quota-backend-bytes=100000"]) { pair in
-                let (backup, disk) = (pair.folder.path("backup"), pair.folder.path("disk"))
+                let backup = pair.folder.path("backup")
+                let disk = pair.folder.path("disk")
                 try await pair.durable.start()
                 try await Tool.succeed(["--endpoints", pair.durable.endpoint, "snapshot", "save", backup])
                 await pair.durable.killHard()
                 try FileManager.default.removeItem(atPath: disk)
+
                 try await Tool.succeed([
                     "snapshot", "restore", backup, "--data-dir", disk, "--mark-compacted", "--bump-revision",
                     "\(5 * StorePair.life)",
                 ])
                 try await pair.durable.start()
                 #expect(try await pair.restart(isReboot: true) == 6 * StorePair.life)
+
                 var count = 0
                 try await eventually("the durable store is full") {
                     count += 1
@@ -156,19 +175,25 @@ extension ServerTests {
         func oneMachine() async throws {
             try await StorePair.run { pair in
                 try await pair.durable.start()
+
                 let port = "http://127.0.0.1:\(try FreePorts.next())"
                 try await pair.expectRefusal("only unix sockets", ["--listen-client-urls", port])
                 try await pair.expectRefusal("has no peers", ["--listen-peer-urls", port])
                 try await pair.expectRefusal("must be a unix:// URL", ["--volatile-beside", pair.durable.endpoint])
+
                 try await pair.restart(isReboot: true)
                 #expect(try await pair.addLearner(at: pair.socket).errors.contains("takes no other member"))
+
+                // The durable store's refusal names the command that turns the volatile store off.
                 let refused = try await pair.addLearner(at: pair.durable.endpoint)
                 let command = try #require(refused.errors.firstMatch(of: /`martletctl (.*)`/), "\(refused.errors)").1
                 let words = command.split(separator: " ").map(String.init)
                 try await Tool.succeed(["--endpoints", pair.durable.endpoint] + words)
                 #expect(try await pair.addLearner(at: pair.durable.endpoint).exitStatus == 0)
+
                 try await pair.expectRefusal("has 2 members")
                 #expect(try await !pair.doctor().contains("volatile"))
+
                 try await pair.durableClient.put(StorePair.key, "1")
                 #expect(try await pair.doctor().contains("one machine, but the cluster has 2 members"))
             }
@@ -180,13 +205,16 @@ extension ServerTests {
                 let server = #"{"metadata":{"labels":{"node-role.kubernetes.io/control-plane":"true"}}}"#
                 try await pair.durable.start()
                 try await pair.restart(isReboot: true)
+
                 try await pair.durableClient.put("/registry/minions/first", server)
                 try await pair.durableClient.put("/registry/minions/agent", #"{"metadata":{}}"#)
                 #expect(try await !pair.doctor().contains("volatile"))
+
                 try await pair.durableClient.put("/registry/minions/second", server)
                 try await pair.durableClient.put("/registry/masterleases/192.0.2.2", "{}")
                 let problem =
-                    "CRITICAL: A volatile store keeps Leases for one machine, but 2 Nodes are servers, and an API server"
+                    "CRITICAL: A volatile store keeps Leases for one machine, but 2 Nodes are servers, "
+                    + "and an API server"
                 #expect(try await pair.doctor().contains(problem))
             }
         }
@@ -243,11 +271,13 @@ extension ServerTests {
             try await StorePair.run { pair in
                 try await pair.durable.start()
                 try await pair.restart(isReboot: true)
+
                 for _ in 0..<300 {
                     try await eventually("a compaction has made room") {
                         (try? await pair.client.put("/lease", Data(count: 32_000))) != nil
                     }
                 }
+
                 try await eventually("the history is compacted") {
                     let old = await failure { _ = try await pair.client.get("/lease", revision: StorePair.life + 200) }
                     return old?.message.contains("compacted") == true

@@ -25,8 +25,14 @@ extension ServerTests {
                     }
                 }
             }
+
             let result: Result<T, any Error>
-            do { result = .success(try await body()) } catch { result = .failure(error) }
+            do {
+                result = .success(try await body())
+            } catch {
+                result = .failure(error)
+            }
+
             for task in tasks { task.cancel() }
             for task in tasks { await task.value }
             await client.close()
@@ -37,9 +43,11 @@ extension ServerTests {
         func lease() async throws {
             try await withServer { server in
                 let client = try server.client()
+
                 // A slow machine may need a longer lease to write all keys in time.
                 var revision: Int64?
-                var (ttl, lease) = (Int64(1), Int64(0))
+                var ttl = Int64(1)
+                var lease = Int64(0)
                 while revision == nil {
                     ttl *= 2
                     var grant = Etcdserverpb_LeaseGrantRequest()
@@ -48,15 +56,20 @@ extension ServerTests {
                     revision = try await Self.putEvents(client, lease: lease)
                 }
                 let last = try #require(revision)
+
                 let stream = try await client.watch(EtcdClient.watchRequest("/registry/events/", from: last + 1))
                 var iterator = stream.makeAsyncIterator()
                 #expect(try await iterator.nextMessage()?.created == true)
                 let response = try #require(try await iterator.nextMessage())
+
                 #expect(response.events.count == 1000)
                 for event in response.events {
-                    #expect(event.type == .delete && event.kv.modRevision == last + 1)
-                    #expect(event.prevKv.value.count == 100 && event.prevKv.lease == lease)
+                    #expect(event.type == .delete)
+                    #expect(event.kv.modRevision == last + 1)
+                    #expect(event.prevKv.value.count == 100)
+                    #expect(event.prevKv.lease == lease)
                 }
+
                 #expect(try await client.list("/registry/events/", countOnly: true).count == 0)
                 #expect(try await client.get("none").header.revision == last + 1)
                 stream.cancel()
@@ -73,6 +86,7 @@ extension ServerTests {
                 request.lease = lease
                 return request
             }
+
             let last = NIOLockedValueBox(Int64(0))
             let problem = await failure {
                 try await forEach(puts, atOnce: 100) { request in
@@ -80,6 +94,7 @@ extension ServerTests {
                     last.withLockedValue { $0 = max($0, revision) }
                 }
             }
+
             guard let problem else { return last.withLockedValue { $0 } }
             guard problem.code == .notFound else { throw problem }
             return nil
@@ -91,12 +106,14 @@ extension ServerTests {
                 let client = try server.client()
                 for number in 0..<200 { try await client.put("/registry/k\(number)", "x") }
                 try await client.compact(50)
+
                 let stream = try await client.watchStream()
                 for id in Int64(1)...100 {
                     var message = Etcdserverpb_WatchRequest()
                     message.createRequest = EtcdClient.watchRequest("/registry/", from: id * 4, id: id)
                     try await stream.send(message)
                 }
+
                 var created: [Int64] = []
                 var ended: Set<Int64> = []
                 var complete: Set<Int64> = []
@@ -112,9 +129,11 @@ extension ServerTests {
                     if response.events.last?.kv.modRevision == 201 { complete.insert(response.watchID) }
                     if created.count == 100, complete.count + ended.count >= 50 { break }
                 }
+
                 #expect(created == Array(1...100))
                 // The revisions 4, 8, ... 48 are compacted. The other watches have events up to revision 201.
                 #expect(ended == Set(1...12))
+
                 try await eventually("the watches with history have been served") {
                     while complete.count < 38 {
                         guard let response = try await iterator.nextMessage() else { return false }
@@ -134,15 +153,19 @@ extension ServerTests {
                 let stream = try await client.watch(EtcdClient.watchRequest("/registry/", from: 0, id: 1))
                 var iterator = stream.makeAsyncIterator()
                 #expect(try await iterator.nextMessage()?.created == true)
+
                 let start = ContinuousClock.now
                 let revision = try await client.put("/other", "1")
                 var count = 0
                 while count < 4 {
                     let response = try #require(try await iterator.nextMessage())
-                    #expect(response.watchID == 1 && response.events.isEmpty && !response.canceled)
+                    #expect(response.watchID == 1)
+                    #expect(response.events.isEmpty)
+                    #expect(!response.canceled)
                     // On a slow machine, a notification may have been sent before the put.
                     if response.header.revision == revision { count += 1 }
                 }
+
                 // There are three intervals. The first one may have begun earlier than the test.
                 #expect(ContinuousClock.now - start >= .milliseconds(1000))
                 stream.cancel()
@@ -158,6 +181,7 @@ extension ServerTests {
                 let start = try await client.put("/registry/pods/first", "x")
                 for number in 0..<2000 { try await client.put("/registry/pods/old\(number % 50)", "\(number)") }
                 let streams = try await Self.recorders(server, count: 6)
+
                 try await withWriters(server, "/registry/pods/", count: 2) {
                     for (recorder, _) in streams {
                         for id in Int64(1)...50 {
@@ -171,6 +195,7 @@ extension ServerTests {
                         }
                     }
                 }
+
                 let last = try await client.put("/registry/pods/last", "x")
                 try await eventually("every watch has caught up") {
                     streams.allSatisfy { recorder, _ in
@@ -179,6 +204,7 @@ extension ServerTests {
                             && entries.values.allSatisfy { $0.last.map { Self.revision($0) == last } ?? false }
                     }
                 }
+
                 for (recorder, other) in streams {
                     #expect(recorder.violations.isEmpty)
                     for entries in recorder.entries.values {

@@ -11,13 +11,15 @@ extension ServerTests {
         @Test("--version begins with etcd's line")
         func version() async throws {
             let result = try await Shell.run([try Binaries.martlet(), "--version"], atMost: .seconds(90))
-            #expect(result.exitStatus == 0 && result.output.hasPrefix("etcd Version: 3.7.1\nMartlet Version: "))
+            #expect(result.exitStatus == 0)
+            #expect(result.output.hasPrefix("etcd Version: 3.7.1\nMartlet Version: "))
         }
 
         @Test("martletctl has the server's version")
         func toolVersion() async throws {
             let server = try await Shell.run([try Binaries.martlet(), "--version"], atMost: .seconds(90)).output
             let tool = try await Tool.succeed(["version"])
+
             let version = try #require(tool.split(separator: "\n").first?.split(separator: " ").last)
             #expect(server.contains("Martlet Version: \(version)\n"))
         }
@@ -32,6 +34,7 @@ extension ServerTests {
                 try await client.compact(5, isPhysical: true)
                 _ = try await client.defragment()
                 await client.close()
+
                 try await server.waitForLog("starting Martlet", #""without-effect":{"max-wals":7}"#)
                 try await server.waitForLog("serving client traffic insecurely", server.endpoint)
                 try await server.waitForLog("apply request took too long", #"put:<key:\"k\" value_size:6>"#)
@@ -39,6 +42,7 @@ extension ServerTests {
                 try await server.waitForLog(
                     "finished scheduled compaction", #""compact-revision":5"#, #""number-of-keys-compacted":3"#)
                 try await server.waitForLog("finished defragment")
+
                 let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
                 for sample in [
                     "etcd_debugging_mvcc_db_compaction_keys_total 3",
@@ -48,6 +52,7 @@ extension ServerTests {
                 ] {
                     #expect(page.contains("\n\(sample)\n"), "\(sample)")
                 }
+
                 await server.terminate()
                 #expect(!server.logText.contains("secret"))
                 for line in server.logText.split(separator: "\n") {
@@ -61,11 +66,14 @@ extension ServerTests {
         func fatalLine() async throws {
             let folder = try TestDirectory("fatal")
             defer { folder.remove() }
-            let (file, log) = (folder.path("file"), folder.path("m.log"))
+            let file = folder.path("file")
+            let log = folder.path("m.log")
             try Data().write(to: URL(fileURLWithPath: file))
+
             let terminal = ["python3", "-c", "import pty, sys; pty.spawn(sys.argv[1:])", try Binaries.martlet()]
             let result = try await Shell.run(
                 terminal + ["--data-dir", file + "/data", "--log-outputs=stderr,\(log)"], atMost: .seconds(90))
+
             for text in [result.output, Shell.read(log)] {
                 let levels = try text.split(whereSeparator: \.isNewline).map { line in
                     (try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any])?["level"] as? String
@@ -83,6 +91,7 @@ extension ServerTests {
             let flags = [
                 "--log-outputs=\(path),stderr", "--enable-log-rotation", #"--log-rotation-config-json={"maxsize":1}"#,
             ]
+
             try await withServer(.martlet, flags + ["--log-format=console"]) { server in
                 try await server.waitForLog("\tinfo\t", "\tready to serve client requests")
                 #expect(Shell.read(path).prefix { $0 != "\n" }.contains("\tstarting Martlet\t{"))

@@ -7,6 +7,7 @@ import SwiftProtobuf
 import Testing
 
 extension ServerTests {
+    /// `migrate to-kine` writes the store as kine's SQLite file.
     @Suite("migrate to-kine") struct ToKine {
         /// Name, ID, created, deleted, create revision, previous revision, lease and value of the rows after `fill`.
         private static let expected: [String] = [
@@ -22,8 +23,10 @@ extension ServerTests {
             _ = try await client.put("compact_rev_key", "2")
             _ = try await client.put("/gone", "x")
             _ = try await client.put("/empty", "")
+
             _ = try await client.leaseGrant(.with { ($0.id, $0.ttl) = (0x7abc_0000_0001, 3660) })
             _ = try await client.put("/event", Data("e".utf8), lease: 0x7abc_0000_0001)
+
             var both: Etcdserverpb_TxnRequest = Etcdserverpb_TxnRequest()
             for name in ["1", "2"] {
                 var put: Etcdserverpb_PutRequest = Etcdserverpb_PutRequest()
@@ -32,6 +35,7 @@ extension ServerTests {
                 both.success.append(.with { $0.requestPut = put })
             }
             _ = try await client.txn(both)
+
             _ = try await client.put("/gone", "y")
             #expect(try await client.delete("/gone") == 10)
             await client.close()
@@ -51,7 +55,7 @@ extension ServerTests {
             return try await python(path, code).split(separator: "\n").map { String($0) }
         }
 
-        /// Adds a key as kine does, and ends as a killed kine does: the write stays in the write-ahead file.
+        /// Adds a key as kine does, and exits as a killed kine does: the write stays in the write-ahead file.
         private func writeAsKine(_ path: String) async throws {
             let row: String = "NULL, '/later', 1, 0, 0, 0, 0, x'', NULL"
             _ = try await python(
@@ -64,7 +68,8 @@ extension ServerTests {
 
         private func expectRefusal(_ arguments: [String], _ text: String) async throws {
             let result: Shell.Result = try await Tool.run(["migrate", "to-kine"] + arguments)
-            #expect(result.exitStatus != 0 && result.errors.contains(text), "\(result.errors)")
+            #expect(result.exitStatus != 0, "\(result.errors)")
+            #expect(result.errors.contains(text), "\(result.errors)")
         }
 
         @Test(
@@ -74,9 +79,11 @@ extension ServerTests {
                 try await fill(server)
                 let folder: TestDirectory = server.folder
                 let running: String = folder.path("new/db ?#%/state.db")
+
                 let said: String = try await Tool.succeed([
                     "migrate", "to-kine", running, "--endpoints", server.endpoint,
                 ])
+
                 #expect(said == "\(running) has the store's 5 keys, 1 of them with a time to live, at revision 12.\n")
                 #expect(try names(in: folder.path("new/db ?#%")) == ["state.db"])
                 let mode: Any? = try FileManager.default.attributesOfItem(atPath: running)[.posixPermissions]
@@ -87,6 +94,7 @@ extension ServerTests {
                 try await expectRefusal([folder.path("c"), "--data-dir", folder.path("data")], "another process uses")
                 await server.killHard()
                 try await Tool.succeed(["migrate", "to-kine", folder.path("c"), "--data-dir", folder.path("data")])
+
                 for path in [running, folder.path("b"), folder.path("c")] {
                     #expect(try await rows(path) == Self.expected, "\(path)")
                 }
@@ -95,6 +103,7 @@ extension ServerTests {
                 try await expectRefusal(
                     [folder.path("d"), "--data-dir", folder.path("data")], "may lack the last writes")
                 try await expectRefusal([folder.path("d"), "--data-dir", folder.path("new")], "not the data directory")
+
                 let back: Shell.Result = try await Tool.run([
                     "migrate", "from-kine", running, "--data-dir", folder.path("e"),
                 ])
@@ -109,8 +118,10 @@ extension ServerTests {
             try await withServer { server in
                 let path: String = server.folder.path("state.db")
                 let command: [String] = ["migrate", "to-kine", path, "--endpoints", server.endpoint]
+
                 try await Tool.succeed(command + ["--revision-above", "5000"])
                 #expect(try await rows(path) == ["compact_rev_key 5001 1 0 0 5001 0 "])
+
                 try await Tool.succeed([
                     "put", "/martlet/volatile-store", "300000000000", "--endpoints", server.endpoint,
                 ])
@@ -127,6 +138,7 @@ extension ServerTests {
                 let folder: String = server.folder.path("db")
                 let path: String = folder + "/state.db"
                 let arguments: [String] = [path, "--endpoints", server.endpoint]
+
                 try await Tool.succeed(["migrate", "to-kine"] + arguments)
                 let repeated: String = try await Tool.succeed(["migrate", "to-kine"] + arguments)
                 #expect(repeated.contains("/db/state.db.before-1\n"))
@@ -135,6 +147,7 @@ extension ServerTests {
                 let before: [String] = try names(in: folder)
                 try await expectRefusal(arguments, "is at revision 13, above the store's 10")
                 #expect(try names(in: folder) == before)
+
                 try await Tool.succeed(["migrate", "to-kine", "--replace"] + arguments)
                 #expect(try await rows(path).last == "compact_rev_key 15 1 0 0 15 0 ")
                 #expect(try await rows(path + ".before-2/state.db").last == "/later 13 1 0 0 0 0 ")
@@ -144,6 +157,7 @@ extension ServerTests {
                 try files.createDirectory(atPath: path + ".before-3", withIntermediateDirectories: false)
                 try files.moveItem(atPath: path, toPath: path + ".before-3/state.db")
                 try Data("half".utf8).write(to: URL(filePath: path + ".part"))
+
                 try await Tool.succeed(["migrate", "to-kine"] + arguments)
                 #expect(try names(in: folder) == ["state.db"] + (1...3).map { "state.db.before-\($0)" })
                 #expect(try await rows(path) == Self.expected)
@@ -156,9 +170,11 @@ extension ServerTests {
             try await withServer { server in
                 let folder: TestDirectory = server.folder
                 let endpoint: [String] = ["--endpoints", server.endpoint]
+
                 try Data("text".utf8).write(to: URL(filePath: folder.path("text")))
                 try await expectRefusal([folder.path("text")] + endpoint, "not a SQLite file")
                 try await expectRefusal([folder.root] + endpoint, "is not the path of a file")
+
                 let open: FileHandle = try FileHandle(forUpdating: URL(filePath: folder.path("text")))
                 try await expectRefusal([folder.path("text"), "--replace"] + endpoint, "is open in process")
                 try open.close()

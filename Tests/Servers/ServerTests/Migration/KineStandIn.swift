@@ -6,7 +6,7 @@ import NIOPosix
 import SwiftProtobuf
 import Synchronization
 
-/// Answers ranges as the releases of kine do, which differ from etcd and from each other.
+/// Responds to ranges as the releases of kine do, which differ from etcd and from each other.
 final class KineStandIn: Sendable {
     enum Release: CaseIterable {
         /// Up to 0.11.4: lists below a prefix in revision order, and continues after the start key's revision.
@@ -35,18 +35,27 @@ final class KineStandIn: Sendable {
             group: MultiThreadedEventLoopGroup.singleton, configuration: MartletTransport.ServerConfiguration(),
             dispatcher: { _ in Dispatcher(self) })
         let address = try await server.bind(.init(address: .tcp(host: "127.0.0.1", port: 0)))
+
         var failure: (any Error)?
-        do { try await body("http://127.0.0.1:\(address.port ?? 0)") } catch { failure = error }
+        do {
+            try await body("http://127.0.0.1:\(address.port ?? 0)")
+        } catch {
+            failure = error
+        }
+
         await server.shutdown(gracePeriod: .milliseconds(0))
         if let failure { throw failure }
     }
 
     private func matches(_ request: Etcdserverpb_RangeRequest) -> [Mvccpb_KeyValue]? {
-        let (start, end) = (request.key, request.rangeEnd)
+        let start = request.key
+        let end = request.rangeEnd
         guard let last = end.last else { return rows.filter { $0.key == start } }
+
         let ordered = rows.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         var prefix = Array(end.dropLast()) + [last - 1]
         if prefix.last != UInt8(ascii: "/") { prefix.append(UInt8(ascii: "/")) }
+
         switch release {
         case .byRevision:
             let after = rows.first { $0.key == start }?.modRevision ?? 0
@@ -68,12 +77,15 @@ final class KineStandIn: Sendable {
 
     private func respond(_ request: Etcdserverpb_RangeRequest) -> Etcdserverpb_RangeResponse? {
         guard let found = matches(request) else { return nil }
+
         var response = Etcdserverpb_RangeResponse()
         response.header.revision = revision.load(ordering: .relaxed)
         response.count = Int64(found.count)
         if request.countOnly { return response }
+
         response.kvs = Array(found.prefix(request.limit > 0 ? Int(request.limit) : found.count))
         response.more = response.kvs.count < found.count
+
         for place in response.kvs.indices
         where [.anyRange, .byLocale].contains(release)
             && response.kvs[place].key == Data("compact_rev_key_apiserver".utf8)

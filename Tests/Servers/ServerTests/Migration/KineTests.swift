@@ -1,6 +1,7 @@
 import Foundation
 import MartletClient
 import MartletEtcdAPI
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import SwiftProtobuf
@@ -8,6 +9,7 @@ import Synchronization
 import Testing
 
 extension ServerTests {
+    /// `migrate from-kine` reads kine's SQLite file, or a running kine.
     @Suite("migrate from-kine") struct Kine {
         private static func schema(_ table: String = "kine", name: String = "TEXT") -> String {
             """
@@ -43,11 +45,12 @@ extension ServerTests {
             return ["/usr/bin/python3", "-c", "\(start); \(ending)", path, script]
         }
 
-        /// Makes a file in a folder of its own. A killed process leaves its writes in the write-ahead file.
+        /// Makes a file in a directory of its own. A killed process leaves its writes in the write-ahead file.
         private func make(_ script: String, in folder: TestDirectory, isKilled: Bool = true) async throws -> String {
             let directory = folder.path("db ?#%\(UUID().uuidString)")
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             let path = directory + "/state.db"
+
             let ending = isKilled ? "os._exit(0)" : "db.close()"
             let result = try await Shell.run(Self.python(path, "PRAGMA journal_mode = WAL;" + script, ending: ending))
             try #require(result.exitStatus == 0, "\(result.errors)")
@@ -72,6 +75,7 @@ extension ServerTests {
                 try await Tool.succeed(["migrate", "from-kine", source] + members.restoreFlags(place))
             }
             try await members.start()
+
             let client = try members.servers[0].client()
             let all = try await client.range(.with { ($0.key, $0.rangeEnd) = (Data([0]), Data([0])) })
             await client.close()
@@ -88,7 +92,8 @@ extension ServerTests {
 
         private func expectRefusal(_ source: String, _ text: String, in folder: TestDirectory) async throws {
             let result = try await Tool.run(["migrate", "from-kine", source, "--data-dir", folder.path("refused")])
-            #expect(result.exitStatus == 1 && result.errors.contains(text), "\(result.errors)")
+            #expect(result.exitStatus == 1, "\(result.errors)")
+            #expect(result.errors.contains(text), "\(result.errors)")
             #expect(!FileManager.default.fileExists(atPath: folder.path("refused")))
         }
 
@@ -102,12 +107,18 @@ extension ServerTests {
                 if table != "kine" { try FileManager.default.removeItem(atPath: path + "-shm") }
                 let before = try files(beside: path)
                 #expect((before["state.db-wal"] != nil) == isKilled)
+
                 let all = try await move(path, to: members)
                 #expect(try files(beside: path) == before)
-                #expect(lines(all.kvs) == Self.expected && all.header.revision == 13)
+                #expect(lines(all.kvs) == Self.expected)
+                #expect(all.header.revision == 13)
+
                 let client = try members.servers[0].client()
                 let lease = try await client.leaseTimeToLive(.with { ($0.id, $0.keys) = (3660, true) })
-                #expect(lease.grantedTtl == 3660 && lease.ttl > 3000 && lease.keys == [Data("/event".utf8)])
+                #expect(lease.grantedTtl == 3660)
+                #expect(lease.ttl > 3000)
+                #expect(lease.keys == [Data("/event".utf8)])
+
                 let old = await failure { _ = try await client.get("/a", revision: 12) }
                 #expect(old?.message.contains("compacted") == true)
                 #expect(try await client.put("/a", "next") == 14)
@@ -124,6 +135,7 @@ extension ServerTests {
                     DELETE FROM kine WHERE name = '/late';
                     """
                 let path = try await make(Self.schema() + Self.history() + rows, in: members.folder)
+
                 #expect(try await move(path, to: members).header.revision > 5_000_000_000)
                 let client = try members.servers[0].client()
                 try await eventually("the key has expired") { try await client.get("/brief").kvs.isEmpty }
@@ -146,9 +158,11 @@ extension ServerTests {
                     )
                     .succeeded
                 }
+
                 #expect(lines(try await client.list("/bootstrap").kvs) == ["/bootstrap/0a1b sealed 14 14 1 0"])
                 #expect(try await write("/bootstrap/0a1b", expecting: 0) == false)
                 #expect(try await write("/bootstrap/0a1b", expecting: 14))
+
                 #expect(try await write("/bootstrap/2c3d", expecting: 0))
                 #expect(try await client.optimisticDelete("/bootstrap/0a1b", expected: 15).succeeded)
                 #expect(lines(try await client.list("/bootstrap").kvs) == ["/bootstrap/2c3d new 16 16 1 0"])
@@ -164,6 +178,7 @@ extension ServerTests {
                     INSERT INTO key_value VALUES ('/a', 'first', 0, 0, 1), ('/b', 'old', 0, 0, 2), ('/c', 'x', 0, 0, 3),
                         ('/c', 'x', 0, 1, 4), ('/b', 'new', 1570000000, 0, 5);
                     """
+
                 let all = try await move(try await make(Self.schema() + rows, in: members.folder), to: members)
                 #expect(lines(all.kvs) == ["/a first 1 1 1 0", "/b new 5 5 1 15"])
             }
@@ -172,12 +187,15 @@ extension ServerTests {
         @Test("a file that is damaged or not kine's is refused")
         func badFiles() async throws {
             try await withPlanned(count: 1) { members in
-                let (folder, script) = (members.folder, Self.schema() + Self.history())
+                let folder = members.folder
+                let script = Self.schema() + Self.history()
                 try await expectRefusal(folder.path("missing"), "no such file", in: folder)
                 try await expectRefusal(folder.root, "is not a file", in: folder)
                 try await expectRefusal("postgres://k3s:secret@127.0.0.1/k3s", "Error: postgres:// is", in: folder)
+
                 try Data("text".utf8).write(to: URL(filePath: folder.path("text")))
                 try await expectRefusal(folder.path("text"), "not a SQLite file", in: folder)
+
                 let other = try await make("CREATE TABLE kine (id, name); INSERT INTO kine VALUES (1, 2);", in: folder)
                 try await expectRefusal(other, "is not a kine database", in: folder)
 
@@ -187,6 +205,7 @@ extension ServerTests {
                     try await expectRefusal(killed, "state.db-wal is damaged at offset", in: folder)
                     try flip(killed + "-wal", at: offset)
                 }
+
                 try FileManager.default.removeItem(atPath: killed + "-wal")
                 try await expectRefusal(killed, "also copy the -wal file", in: folder)
 
@@ -194,8 +213,10 @@ extension ServerTests {
                 let bytes = try Data(contentsOf: URL(filePath: closed))
                 try flip(closed, at: try #require(bytes.range(of: Data("/event".utf8))).lowerBound + 1)
                 try await expectRefusal(closed, "is damaged", in: folder)
+
                 try bytes.dropLast(4096).write(to: URL(filePath: closed))
                 try await expectRefusal(closed, "is damaged", in: folder)
+
                 try bytes.write(to: URL(filePath: closed))
                 try Data([0xd9, 0xd5]).write(to: URL(filePath: closed + "-journal"))
                 try await expectRefusal(closed, "unfinished write", in: folder)
@@ -226,9 +247,12 @@ extension ServerTests {
                 let torn = "INSERT INTO kine VALUES (14, '/torn', 1, 0, 0, 0, 0, 'x', NULL);"
                 let path = try await make(Self.schema() + Self.history() + torn, in: members.folder)
                 try flip(path + "-wal", at: try Data(contentsOf: URL(filePath: path + "-wal")).count - 1)
+
                 #expect(lines(try await move(path, to: members).kvs) == Self.expected)
+
                 let again = try await Tool.run(["migrate", "from-kine", path, "--data-dir", members.folder.path("b")])
-                #expect(again.exitStatus == 0 && again.errors.contains("ends with an incomplete write"))
+                #expect(again.exitStatus == 0)
+                #expect(again.errors.contains("ends with an incomplete write"))
             }
         }
 
@@ -241,11 +265,15 @@ extension ServerTests {
                     """
                 let path = try await make(Self.schema() + Self.history() + late, in: members.folder)
                 let command = ["migrate", "from-kine", path, "--data-dir"]
+
                 let whole = try await Tool.run(command + [members.folder.path("whole")])
-                #expect(whole.output.contains("6 keys") && !whole.errors.contains("Warning"), "\(whole.errors)")
+                #expect(whole.output.contains("6 keys"), "\(whole.errors)")
+                #expect(!whole.errors.contains("Warning"), "\(whole.errors)")
+
                 try FileManager.default.removeItem(atPath: path + "-wal")
                 let part = try await Tool.run(command + [members.folder.path("part")])
-                #expect(part.output.contains("5 keys") && part.errors.contains("state.db-wal is missing"))
+                #expect(part.output.contains("5 keys"))
+                #expect(part.errors.contains("state.db-wal is missing"))
             }
         }
 
@@ -258,6 +286,7 @@ extension ServerTests {
                 #expect(result.exitStatus == 0, "\(result)")
                 return result.errors
             }
+
             let script = Self.schema() + Self.history() + "PRAGMA wal_checkpoint(TRUNCATE);"
             #expect(try await !errors(try await make(script, in: folder)).contains("Warning"))
 
@@ -269,6 +298,7 @@ extension ServerTests {
                 try log.prefix(count).write(to: URL(filePath: path + "-wal"))
                 #expect(try await errors(path).contains("state.db-wal has only \(count) of its \(log.count) bytes"))
             }
+
             try FileManager.default.removeItem(atPath: path + "-shm")
             #expect(try await errors(path).contains("state.db-wal is empty"))
         }
@@ -279,12 +309,15 @@ extension ServerTests {
                 let size = (2 << 20) - 100
                 let row = "INSERT INTO kine VALUES (14, '/large', 1, 0, 0, 0, 0, zeroblob(\(size)), NULL);"
                 let path = try await make(Self.schema() + Self.history() + row, in: members.folder)
+
                 let moved = try await Tool.run(["migrate", "from-kine", path] + members.restoreFlags(0))
-                #expect(moved.exitStatus == 0 && moved.errors.contains("default limit: /large. "), "\(moved.errors)")
+                #expect(moved.exitStatus == 0, "\(moved.errors)")
+                #expect(moved.errors.contains("default limit: /large. "), "\(moved.errors)")
+
                 let limit = try #require(moved.errors.firstMatch(of: /--max-request-bytes (\d+)/)).1
-                let unit = URL(filePath: #filePath).appending(
-                    path: "../../../../manifests/deploy/systemd/martlet.service")
-                #expect(Shell.read(unit.standardized.path).contains("\nEnvironment=ETCD_MAX_REQUEST_BYTES=\(limit)\n"))
+                let unit = try Repository.text(of: "manifests/deploy/systemd/martlet.service")
+                #expect(unit.contains("\nEnvironment=ETCD_MAX_REQUEST_BYTES=\(limit)\n"))
+
                 try members.servers[0].launch(["--max-request-bytes=\(limit)"])
                 try await members.servers[0].waitUntilServing()
                 let client = try members.servers[0].client()
@@ -300,28 +333,34 @@ extension ServerTests {
             try await withPlanned(count: 1) { members in
                 let files = FileManager.default
                 let path = try await make(Self.schema() + Self.history(), in: members.folder)
-                let (data, log) = (members.folder.path("data"), members.folder.path("log"))
+                let data = members.folder.path("data")
+                let log = members.folder.path("log")
                 for directory in [data, log] {
                     try files.createDirectory(atPath: directory, withIntermediateDirectories: true)
                     try #require(chown(directory, 4321, 4322) == 0)
                 }
+
                 try await Tool.succeed(["migrate", "from-kine", path, "--data-dir", data, "--wal-dir", log])
+
                 let found = try await Shell.run(["/usr/bin/find", data, log, "-mindepth", "1", "-printf", "%U:%G\\n"])
                 let owners = found.output.split(separator: "\n")
-                #expect(owners.count >= 4 && Set(owners) == ["4321:4322"], "\(owners)")
+                #expect(owners.count >= 4, "\(owners)")
+                #expect(Set(owners) == ["4321:4322"], "\(owners)")
             }
         }
 
         @Test("a file that another process has open is refused", arguments: ["WAL", "DELETE"])
         func openFile(journal: String) async throws {
             try await withPlanned(count: 1) { members in
-                let (path, log) = (members.folder.path("state.db"), members.folder.path("log"))
+                let path = members.folder.path("state.db")
+                let log = members.folder.path("log")
                 let script = "PRAGMA journal_mode = \(journal);" + Self.schema() + Self.history()
                 let kine = try ChildProcess(
                     Self.python(path, script, ending: "print('ready', flush=True); time.sleep(300)"), output: log,
                     errors: log)
                 defer { kine.signal(SIGKILL) }
                 try await eventually("the file is written") { Shell.read(log).contains("ready") }
+
                 try await expectRefusal(path, "is open in process \(kine.pid)", in: members.folder)
             }
         }
@@ -330,8 +369,11 @@ extension ServerTests {
 
         private static func row(_ key: String, _ value: String, _ revision: Int, lease: Int64 = 0) -> Mvccpb_KeyValue {
             .with {
-                ($0.key, $0.value, $0.lease) = (Data(key.utf8), Data(value.utf8), lease)
-                ($0.createRevision, $0.modRevision) = (Int64(revision), Int64(revision))
+                $0.key = Data(key.utf8)
+                $0.value = Data(value.utf8)
+                $0.lease = lease
+                $0.createRevision = Int64(revision)
+                $0.modRevision = Int64(revision)
             }
         }
 
@@ -344,17 +386,21 @@ extension ServerTests {
                 // Large values follow small ones, so that a page exceeds its limit.
                 keys += (0..<26).map { Self.row("large\($0)", String(repeating: "x", count: 1 << 20), 10 + $0) }
             }
+
             let own = [Self.row("compact_rev_key", "", 1), Self.row("compact_rev_key_apiserver", "7|9", 2)]
             let expected = (keys + [Self.row("compact_rev_key", "9", 2)]).map { row in
                 var row = row
                 row.version = row.modRevision == 2 ? 7 : 1
                 return row
             }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+
             try await KineStandIn(release, rows: own + keys, revision: 1000).serving { endpoint in
                 try await withPlanned(count: 1) { members in
                     let all = try await move(endpoint, to: members)
+                    // The values are too large to be shown in a failure.
                     let isEqual = all.kvs == expected
-                    #expect(isEqual && all.header.revision == 1000, "\(all.count) keys")
+                    #expect(isEqual, "\(all.count) keys")
+                    #expect(all.header.revision == 1000, "\(all.count) keys")
                 }
             }
         }
@@ -363,6 +409,7 @@ extension ServerTests {
         func badEndpoints() async throws {
             try await withServer { server in
                 try await expectRefusal(server.endpoint, "is not kine", in: server.folder)
+
                 let kine = KineStandIn(.afterKey, rows: [Self.row("/registry/health", "x", 2)], revision: 2)
                 let writer = Task {
                     while true {

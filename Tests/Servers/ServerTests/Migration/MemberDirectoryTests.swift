@@ -8,7 +8,7 @@ import Testing
 extension ServerTests {
     /// What runbooks do to `DATA/member` has the effect that it has with etcd.
     @Suite("the folder member") struct MemberFolders {
-        /// Runs shell commands in the folder that contains `data`.
+        /// Runs shell commands in the directory that contains `data`.
         private func shell(_ member: MovingMember, _ script: String) async throws {
             let prelude = "cd \(member.folder.root); ctl=\(try Binaries.martlet())ctl; "
             let result = try await Shell.run(["sh", "-ec", prelude + script])
@@ -38,10 +38,13 @@ extension ServerTests {
         func copyAndWipe() async throws {
             let member = try MovingMember()
             try await swap(member, "1")
+
             try await shell(member, "test -f data/member/snap/db; test -d data/member/wal; mv data/member saved")
             #expect(try await swap(member, "2") == nil)
+
             try await shell(member, "rm -r data/member/*/*")
             #expect(try await swap(member, "3") == nil)
+
             try await shell(member, "rm -r data; mkdir data; mv saved data/member")
             #expect(try await swap(member, "4") == "1")
             try await shell(member, "cmp data/store/data.mdb data/member/snap/db; test -f data/wal/synced.mark")
@@ -54,6 +57,7 @@ extension ServerTests {
             try await member.start(.martlet)
             for value in 2...6 { _ = try await member.server.asRoot { try await $0.put("k", "\(value)") } }
             try await member.crash()
+
             let restore = "$ctl snapshot restore --skip-hash-check " + member.identityFlags.joined(separator: " ")
             try await shell(
                 member,
@@ -62,6 +66,7 @@ extension ServerTests {
                 \(restore) data/member/snap/db --data-dir new 2>errors; test ! -s errors
                 cmp copy data/member/snap/db; rm -r data; mv new data
                 """)
+
             #expect(try await swap(member, "7") == "6")
         }
 
@@ -74,8 +79,10 @@ extension ServerTests {
             try await member.crash()
             let restore = "$ctl snapshot restore snapshot " + member.identityFlags.joined(separator: " ")
             try await swap(member, "2")
+
             try await shell(member, restore + " --data-dir new; rm -r data/member; mv new/member data; rmdir new")
             #expect(try await swap(member, "3") == "1")
+
             try await shell(member, "rm -r data/member; mkdir disk; ln -s ../disk data/member")
             try await shell(member, restore + " --data-dir data; test -f disk/snap/db")
             #expect(try await swap(member, "4") == "1")
@@ -85,6 +92,7 @@ extension ServerTests {
         func halves() async throws {
             let member = try MovingMember()
             try await swap(member, "0")
+
             for (number, part) in ["wal", "snap", "snap/db"].enumerated() {
                 try await shell(member, "mv data/member/\(part) away")
                 #expect(try await refusal(member).contains("member/\(part)"))
@@ -101,11 +109,14 @@ extension ServerTests {
                 + "$ctl snapshot status data/member/snap/db; $ctl hashkv data/member/snap/db"
             try await shell(member, "mkdir data a; ln -s ../a data/member")
             try await swap(member, "1", on: .etcd)
-            // etcd replaces a link that it finds at its first start.
+
+            // etcd replaces a symlink that it finds at its first start.
             try await shell(member, "mv a/wal b; ln -s ../b a/wal; " + tools)
             #expect(try await swap(member, "2") == "1")
+
             try await shell(member, tools + "; rm -r data; mkdir data; ln -s ../a data/member")
             #expect(try await swap(member, "3") == "2")
+
             try await member.migrateToEtcd()
             try await shell(member, "test -L data/member; test -L a/wal; test ! -e data/store")
             #expect(try await swap(member, "4", on: .etcd) == "3")
@@ -116,21 +127,25 @@ extension ServerTests {
         func mappings() async throws {
             let member = try MovingMember()
             try await member.start(.martlet)
+
             let lines = Shell.read("/proc/\(member.server.pid)/maps").split(separator: "\n")
             let own = lines.filter { $0.contains("/data/member/") }
-            #expect(!own.isEmpty && own.allSatisfy { $0.contains(" r--s ") }, "\(own)")
+            #expect(!own.isEmpty, "\(own)")
+            #expect(own.allSatisfy { $0.contains(" r--s ") }, "\(own)")
         }
 
         @Test("--wal-dir may name the default place")
         func logInside() async throws {
             let member = try MovingMember()
             try await swap(member, "1", on: .etcd)
+
             member.kind = .martlet
             for place in ["data/member/wal/", "data/wal"] {
                 try member.server.launch(["--wal-dir", member.folder.path(place)])
                 try await member.server.waitUntilServing()
                 try await member.crash()
             }
+
             #expect(try await swap(member, "2") == "1")
         }
     }

@@ -33,12 +33,15 @@ private final class Journey {
             _ = try await client.userAdd(.with { ($0.name, $0.password) = ("root", "pw-root") })
             _ = try await client.userGrantRole(.with { ($0.user, $0.role) = ("root", "root") })
         }
+
         for path in Path.allCases.map({ (random.next(), $0) }).sorted(by: { $0.0 < $1.0 }).map(\.1) {
             for target in [TestServer.Kind.martlet, .etcd] {
                 try await changeUsers()
                 try await changeKeys()
                 try await move(on: path, to: target)
-                let (expected, actual) = (try await control.state(), try await member.server.state())
+
+                let expected = try await control.state()
+                let actual = try await member.server.state()
                 guard expected == actual else {
                     throw TestFailure("\(path) to \(target): \(Array(actual.difference(from: expected)))")
                 }
@@ -64,6 +67,7 @@ private final class Journey {
     private func changeKeys() async throws {
         generator.revision = try await control.asRoot { try await $0.get("a").header.revision }
         let operations = (0..<80).map { _ in generator.next() }
+
         // Some of the requests are invalid. Both servers refuse those.
         try await onBoth { client in
             for operation in operations {
@@ -78,6 +82,7 @@ private final class Journey {
                 default: break
                 }
             }
+
             // Without any key, the hashes of etcd's versions differ.
             try await client.put("last", "")
         }
@@ -85,7 +90,8 @@ private final class Journey {
 
     /// Removes the learner, and adds another one, which never starts.
     private func changeLearner(adds: Bool) async throws {
-        let (first, second) = ("http://127.0.0.1:\(try FreePorts.next())", "http://127.0.0.1:\(try FreePorts.next())")
+        let first = "http://127.0.0.1:\(try FreePorts.next())"
+        let second = "http://127.0.0.1:\(try FreePorts.next())"
         try await onBoth { client in
             // etcd 3.5.1 drops a change that comes before it has finished the last one. A write between them helps.
             func settle() async throws { try await client.delete("no such key") }
@@ -93,9 +99,11 @@ private final class Journey {
                 _ = try await client.memberRemove(id: learner.id)
                 try await settle()
             }
+
             guard adds else { return }
             let added = try await client.memberAdd(.with { ($0.peerUrls, $0.isLearner) = ([first], true) })
             try await settle()
+
             // The second learner is refused, but its entry is in the log.
             _ = try? await client.memberAdd(.with { ($0.peerUrls, $0.isLearner) = ([second], true) })
             #expect(added.member.isLearner)
@@ -108,6 +116,7 @@ private final class Journey {
         let keepsIdentity = path == .directoryAfterKill || path == .interruptedDirectory
         try await changeLearner(adds: keepsIdentity)
         guard keepsIdentity else { return try await moveSnapshot(on: path, to: target) }
+
         let identity = try await member.server.identity()
         if path == .directoryAfterKill {
             try await member.crash()
@@ -115,6 +124,7 @@ private final class Journey {
             await member.server.terminate()
             for _ in 0..<3 { try await interruptConversion(to: target) }
         }
+
         if target == .etcd { try await member.migrateToEtcd() }
         try await member.start(target)
         #expect(try await member.server.identity() == identity)
@@ -132,15 +142,18 @@ private final class Journey {
                 let log = String(decoding: server.logText.utf8.dropFirst(offset), as: UTF8.self)
                 return log.contains("converting") || log.contains("ready to serve")
             }
+
             try await Task.sleep(for: delay)
             return await server.killHard()
         }
+
         let log = member.folder.path("tool")
         let tool = try ChildProcess(
             [try Binaries.martlet() + "ctl", "migrate", "to-etcd"] + member.directoryFlags, output: log, errors: log)
         try await eventually("the conversion begins") {
             member.has("member/snap/to-etcd.part") || tool.exitStatus != nil
         }
+
         try await Task.sleep(for: delay)
         tool.signal(SIGKILL)
         _ = await tool.wait(atMost: .seconds(60))
@@ -159,10 +172,13 @@ private final class Journey {
             try await Tool.succeed(save)
             try await Tool.succeed(["snapshot", "convert", file, file])
         }
+
         await member.server.killHard()
         member.removeData()
+
         let restore = ["snapshot", "restore", file] + member.directoryFlags + member.identityFlags
-        if path == .toolsOfEtcd || path == .convertedSnapshot && target == .etcd {
+        let restoresWithEtcdutl = path == .toolsOfEtcd || (path == .convertedSnapshot && target == .etcd)
+        if restoresWithEtcdutl {
             // `status` checks the structure of the whole file.
             try await Tool.reference("etcdutl", ["snapshot", "status", file])
             try await Tool.reference("etcdutl", restore)
@@ -170,17 +186,20 @@ private final class Journey {
             try await Tool.succeed(restore + ["--bump-revision", "0"])
             if target == .etcd { try await member.migrateToEtcd() }
         }
+
         try await member.start(target)
     }
 }
 
 extension ServerTests {
+    /// A member that moves between etcd and Martlet has the same state as one that stays on etcd.
     @Suite("differential migration") struct DifferentialMigration {
         @Test("a history that moves between etcd and Martlet ends like one that stays", arguments: [2 as UInt64])
         func journeys(seed: UInt64) async throws { try await travel(seed: seed) }
     }
 }
 
+/// Runs the differential migration with random seeds.
 @Suite(.soak) struct MigrationSoak {
     @Test("new histories move between etcd and Martlet")
     func journeys() async throws {
@@ -191,7 +210,9 @@ extension ServerTests {
 
 private func travel(seed: UInt64) async throws {
     try await withServer(.etcd, MovingMember.quickElection + ["--bcrypt-cost=4"]) { control in
-        do { try await Journey(seed: seed, control: control).run() } catch {
+        do {
+            try await Journey(seed: seed, control: control).run()
+        } catch {
             throw TestFailure("seed \(seed): \(error)")
         }
     }

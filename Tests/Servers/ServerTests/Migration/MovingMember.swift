@@ -24,15 +24,18 @@ final class MovingMember {
     var dataDirectory: String { folder.path("data") }
 
     init(peerPorts: [Int]? = nil, place: Int = 0, hasSeparateLog: Bool = false) throws {
-        let (folder, port, ports) = (
-            try TestDirectory("moving"), try FreePorts.next(), try peerPorts ?? [FreePorts.next()]
-        )
-        let (client, peer) = ("http://127.0.0.1:\(port)", "http://127.0.0.1:\(ports[place])")
+        let folder = try TestDirectory("moving")
+        let port = try FreePorts.next()
+        let ports = try peerPorts ?? [FreePorts.next()]
+        let client = "http://127.0.0.1:\(port)"
+        let peer = "http://127.0.0.1:\(ports[place])"
         let cluster = ports.enumerated().map { "m\($0)=http://127.0.0.1:\($1)" }.joined(separator: ",")
+
         self.folder = folder
         directoryFlags =
             ["--data-dir", folder.path("data")] + (hasSeparateLog ? ["--wal-dir", folder.path("wal")] : [])
         identityFlags = ["--name", "m\(place)", "--initial-cluster", cluster, "--initial-advertise-peer-urls", peer]
+
         let arguments =
             ServerProcess.flags(name: "m\(place)", client: client, peer: peer, cluster: cluster) + directoryFlags
             + Self.flags
@@ -100,21 +103,25 @@ extension TestServer {
         let anonymous = try client()
         var lines = ["open to all: \((try? await anonymous.get("a")) != nil)"]
         await anonymous.close()
+
         return try await asRoot { client in
             let all = try await client.range(.with { ($0.key, $0.rangeEnd) = (Data([0]), Data([0])) })
             let hash = try await client.hashKV()
             lines.append("revision \(all.header.revision), compacted \(hash.compactRevision), hash \(hash.hash)")
             lines += all.kvs.map { "\(Array($0.key)) \($0.modRevision) \($0.version) \($0.lease) \($0.value.count)" }
+
             for id in try await client.leaseLeases().leases.map(\.id).sorted() {
                 let lease = try await client.leaseTimeToLive(.with { ($0.id, $0.keys) = (id, true) })
                 lines.append("lease \(id) \(lease.grantedTtl) \(lease.keys.count)")
             }
+
             for name in try await client.userList().users.sorted() {
                 lines.append("user \(name) \(try await client.userGet(.with { $0.name = name }).roles)")
             }
             for name in try await client.roleList().roles.sorted() where name != "root" {
                 lines.append("role \(name) \(try await client.roleGet(.with { $0.role = name }).perm)")
             }
+
             let members = try await client.memberList().members
             return lines + members.map { $0.isLearner ? "learner \($0.peerUrls)" : "voter" }.sorted()
         }

@@ -19,10 +19,12 @@ extension ServerTests {
                 defer { folder.remove() }
                 let expectedRun = try await ScriptRun(etcd, folder)
                 let actualRun = try await ScriptRun(martlet, folder)
+
                 for step in script.steps {
                     async let theirs = expectedRun.run(step)
                     let actual = try await actualRun.run(step)
                     let expected = try await theirs
+
                     let line = "etcdctl \(step.arguments.joined(separator: " ")) <<< \(step.input.debugDescription)"
                     #expect(actual.exitStatus == expected.exitStatus, "\(script.name): \(line)")
                     #expect(actual.output == expected.output, "\(script.name): \(line)")
@@ -36,10 +38,13 @@ extension ServerTests {
             try await withBothServers(["--bcrypt-cost=4"]) { martlet, etcd in
                 let folder = try TestDirectory("tool")
                 defer { folder.remove() }
-                let (expectedRun, actualRun) = (try await ScriptRun(etcd, folder), try await ScriptRun(martlet, folder))
+                let expectedRun = try await ScriptRun(etcd, folder)
+                let actualRun = try await ScriptRun(martlet, folder)
+
                 for step in EtcdctlScript.users.steps {
                     let expected = try await expectedRun.run(step, program: try Binaries.referenceEtcdctl())
                     let actual = try await actualRun.run(step, program: try Binaries.martlet() + "ctl")
+
                     let line = step.arguments.joined(separator: " ")
                     #expect(actual.exitStatus == expected.exitStatus, "\(line)")
                     #expect(actual.output == expected.output, "\(line)")
@@ -68,6 +73,7 @@ extension ServerTests {
             let granted = try await server.etcdctl(["lease", "grant", "100"]).output
             let id = String(granted.split(separator: " ").dropFirst().first ?? "")
             #expect(id.count == 16)
+
             let lines = [
                 "lease list", "put leased value --lease=\(id)", "put other value --lease=\(id)",
                 "get leased -w fields",
@@ -117,6 +123,7 @@ extension ServerTests {
                 for line in ["put k 1", "put k1 2", "put k2 3", "put k 4", "del k1", "put k2 5", "del k --prefix"] {
                     try await etcdctl(line)
                 }
+
                 let folder = try TestDirectory("watch")
                 defer { folder.remove() }
                 let expected = try Self.watches.enumerated().map { try Watching(etcd, $1.0, folder, $0) }
@@ -124,8 +131,10 @@ extension ServerTests {
                 for watching in expected + actual {
                     try await eventually("the history of \(watching.line)") { !watching.text.isEmpty }
                 }
+
                 try await etcdctl("put k2 last-k2")
                 try await etcdctl("put k last-k")
+
                 let masks = [
                     try await OutputMask(server: etcd, folder: folder),
                     try await OutputMask(server: martlet, folder: folder),
@@ -136,12 +145,14 @@ extension ServerTests {
                             watching.hasEnded || watching.shows("last-\(key)")
                         }
                     }
+
                     // Some formats have further fields after the value.
                     try? await eventually("the same") {
                         masks[1].apply(to: actual[number].text) == masks[0].apply(to: expected[number].text)
                     }
                     #expect(masks[1].apply(to: actual[number].text) == masks[0].apply(to: expected[number].text))
                 }
+
                 for watching in expected + actual { await watching.end() }
             }
         }
@@ -150,7 +161,8 @@ extension ServerTests {
         func checkPerf() async throws {
             try await withServer { server in
                 let result = try await server.etcdctl(["check", "perf", "--load=s"], atMost: .seconds(120))
-                #expect(result.exitStatus == 0 && !result.output.contains("FAIL"), "\(result.output) \(result.errors)")
+                #expect(result.exitStatus == 0, "\(result.output) \(result.errors)")
+                #expect(!result.output.contains("FAIL"), "\(result.output) \(result.errors)")
             }
         }
 
@@ -162,8 +174,10 @@ extension ServerTests {
                         _ = try await server.etcdctl(line.split(separator: " ").map(String.init))
                     }
                 }
+
                 let expected = try await etcd.etcdctl(["watch", "k", "--rev=2"])
                 let actual = try await martlet.etcdctl(["watch", "k", "--rev=2"])
+
                 #expect(actual.exitStatus == expected.exitStatus)
                 #expect(actual.output == expected.output)
                 #expect(actual.errors.contains("required revision has been compacted"))
@@ -197,7 +211,7 @@ private struct Watching {
         return text.hasSuffix("\n") && [value, hex, base64].contains { text.contains($0) }
     }
 
-    /// True if the process has ended, for example because this etcdctl does not know a flag.
+    /// True if the process has exited, for example because this etcdctl does not know a flag.
     var hasEnded: Bool { child.exitStatus != nil }
 
     func end() async {
@@ -218,9 +232,11 @@ struct ScriptRun {
         self.server = server
         self.folder = folder
         nobody = "127.0.0.1:\(try FreePorts.next())"
+
         var mask = try await OutputMask(server: server, folder: folder)
         mask.literals += [(nobody, "NOBODY"), (":\(server.clientPort)", ":PORT")]
         self.mask = mask
+
         let client = try server.client()
         memberID = String(try await client.status().header.memberID, radix: 16)
         await client.close()
@@ -234,6 +250,7 @@ struct ScriptRun {
                 .replacingOccurrences(of: "PORT", with: "\(server.clientPort)")
                 .replacingOccurrences(of: "NOBODY", with: nobody)
         }
+
         var result = try await server.etcdctl(arguments, input: step.input, program: program)
         result.output = mask.apply(to: result.output.replacingOccurrences(of: own, with: "OWN"))
         result.errors = mask.apply(to: result.errors.replacingOccurrences(of: own, with: "OWN"))

@@ -16,6 +16,7 @@ struct EtcdctlStep: Sendable {
         var word = ""
         var isQuoted = false
         var hasWord = false
+
         for character in line {
             switch character {
             case "'":
@@ -23,12 +24,14 @@ struct EtcdctlStep: Sendable {
                 hasWord = true
             case " " where !isQuoted:
                 if hasWord { words.append(word) }
-                (word, hasWord) = ("", false)
+                word = ""
+                hasWord = false
             default:
                 word.append(character)
                 hasWord = true
             }
         }
+
         if hasWord { words.append(word) }
         return words
     }
@@ -36,8 +39,8 @@ struct EtcdctlStep: Sendable {
 
 /// The commands of etcdctl 3.4 that the server supports. Each script starts with new servers.
 ///
-/// `FOLDER` stands for a folder of the script, and `MEMBER` for the server's member ID in hexadecimal. The scripts
-/// leave out commands whose services answer UNIMPLEMENTED (`lock`, `elect`, `downgrade`), and
+/// `FOLDER` stands for a directory of the script, and `MEMBER` for the server's member ID in hexadecimal. The scripts
+/// leave out commands whose services return UNIMPLEMENTED (`lock`, `elect`, `downgrade`), and
 /// membership changes.
 struct EtcdctlScript: Sendable, CustomTestStringConvertible {
     var name: String

@@ -12,6 +12,7 @@ struct OutputMask {
         let client = try server.client()
         let status = try await client.status()
         await client.close()
+
         literals = [
             (folder.root, "FOLDER"), ("127.0.0.1:\(server.clientPort)", "CLIENT"),
             ("127.0.0.1:\(server.peerPort)", "PEER"),
@@ -58,6 +59,7 @@ struct OutputMask {
         for (needle, replacement) in literals where !needle.isEmpty {
             text = text.replacingOccurrences(of: needle, with: replacement)
         }
+
         precondition(Self.regexes.count == Self.patterns.count, "a pattern is malformed")
         for (regex, replacement) in Self.regexes {
             text = regex.stringByReplacingMatches(

@@ -25,8 +25,11 @@ extension ServerTests {
         private func compare(_ script: EtcdctlScript, _ one: TestServer, _ other: TestServer) async throws {
             let folder = try TestDirectory("tools")
             defer { folder.remove() }
-            let (theirs, ours) = (try await ScriptRun(one, folder), try await ScriptRun(other, folder))
-            let (real, link) = (try Binaries.referenceEtcdctl(), try Tool.link("etcdctl", in: folder))
+            let theirs = try await ScriptRun(one, folder)
+            let ours = try await ScriptRun(other, folder)
+            let real = try Binaries.referenceEtcdctl()
+            let link = try Tool.link("etcdctl", in: folder)
+
             for step in script.steps {
                 async let reference = theirs.run(step, program: real)
                 let actual = try await ours.run(step, program: link)
@@ -38,12 +41,14 @@ extension ServerTests {
         func etcdutl() async throws {
             let folder = try TestDirectory("tools")
             defer { folder.remove() }
-            let (file, link) = (folder.path("snapshot"), try Tool.link("etcdutl", in: folder))
+            let file = folder.path("snapshot")
+            let link = try Tool.link("etcdutl", in: folder)
             try await withServer(.etcd) { etcd in
                 for line in ["put a 1", "put a 2", "put b 1", "del b", "snapshot save \(file)"] {
                     try await Tool.reference("etcdctl", ["--endpoints", etcd.endpoint] + EtcdctlStep(line).arguments)
                 }
             }
+
             let lines = [
                 "snapshot status FILE", "s st FILE -w json", "-w table snapshot stat FILE", "snap -wfields status FILE",
                 "snapshot status FILE -w protobuf", "snapshot status FILE -w x", "snapshot status",
@@ -52,6 +57,7 @@ extension ServerTests {
                 "defrag", "d", "x",
                 "v",
             ]
+
             for line in lines {
                 let arguments = EtcdctlStep(line.replacing("FILE", with: file)).arguments
                 let environment = ["ETCDCTL_WRITE_OUT": "json"]
@@ -67,9 +73,11 @@ extension ServerTests {
             if expected.errors.contains("panic: ") { return }
             #expect(actual.exitStatus == expected.exitStatus, "\(line): \(actual.errors)")
             if Self.deviations.contains(line) { return }
+
             // After a wrong flag etcdctl prints its whole help. martletctl only points to it.
             let output = expected.output.hasPrefix("NAME:") ? "" : expected.output
             #expect(Self.withoutAdditions(actual.output, to: output) == output, "\(line)")
+
             // The parser has its own words for a value of the wrong type.
             if actual.errors.hasPrefix("Error: The value '") { return }
             #expect(Self.error(actual) == Self.error(expected), "\(line)")
@@ -91,7 +99,7 @@ extension ServerTests {
 }
 
 extension Tool {
-    /// Makes a link to martletctl with another name, and returns its path.
+    /// Creates a symlink to martletctl with another name, and returns its path.
     static func link(_ name: String, in folder: TestDirectory) throws -> String {
         let path = folder.path(name)
         try FileManager.default.createSymbolicLink(atPath: path, withDestinationPath: Binaries.martlet() + "ctl")

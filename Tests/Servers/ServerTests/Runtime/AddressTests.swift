@@ -16,6 +16,7 @@ extension ServerTests {
             let ports = try (0..<3).map { _ in (client: try FreePorts.next(), peer: try FreePorts.next()) }
             let urls = ports.enumerated().map { peerURL($0.offset, $0.element.peer) }
             let cluster = urls.enumerated().map { "m\($0.offset)=\($0.element)" }.joined(separator: ",")
+
             var servers: [TestServer] = []
             for (number, port) in ports.enumerated() {
                 let folder = try TestDirectory("address")
@@ -29,6 +30,7 @@ extension ServerTests {
                             "--initial-advertise-peer-urls", urls[number], "--initial-cluster", cluster,
                         ], environment: environment, wrapper: wrapper))
             }
+
             do {
                 for server in servers { try server.launch() }
                 for server in servers {
@@ -38,7 +40,10 @@ extension ServerTests {
                     await client.close()
                 }
                 try await body(servers)
-            } catch { Issue.record("\(error)\n\(servers.map(\.logTail))") }
+            } catch {
+                Issue.record("\(error)\n\(servers.map(\.logTail))")
+            }
+
             for server in servers { await server.discard() }
         }
 
@@ -50,12 +55,14 @@ extension ServerTests {
                 .write(toFile: folder.path("hosts"), atomically: true, encoding: .utf8)
             let script = "mount --bind '\(folder.path("hosts"))' /etc/hosts && exec \"$0\" \"$@\""
             let wrapper = ["unshare", "-m", "/bin/sh", "-c", script]
+
             try await withMembers(wrapper: wrapper, peerURL: { "http://localhost:\($1)" }) { servers in
-                // The first address refuses the connection, and the second one answers.
+                // The first address refuses the connection, and the second one accepts it.
                 let tool = URL(fileURLWithPath: try Binaries.martlet()).deletingLastPathComponent().path + "/martletctl"
                 let endpoint = "http://localhost:\(servers[0].clientPort)"
                 let got = try await Shell.run(wrapper + [tool, "--endpoints", endpoint, "get", "--prefix", "from"])
-                #expect(got.exitStatus == 0 && got.output.split(separator: "\n").count == 6, "\(got)")
+                #expect(got.exitStatus == 0, "\(got)")
+                #expect(got.output.split(separator: "\n").count == 6, "\(got)")
             }
             folder.remove()
         }
@@ -71,7 +78,8 @@ extension ServerTests {
         func bothSchemes() async throws {
             let files = try await Certificates()
             try await files.issue("server", serial: 1)
-            let (port, folder) = (try FreePorts.next(), try TestDirectory("both"))
+            let port = try FreePorts.next()
+            let folder = try TestDirectory("both")
             let urls = "http://127.0.0.1:\(port),https://127.0.0.1:\(port),http://localhost:\(port)"
             let server = try TestServer(
                 .martlet, folder: folder, clientPort: port, peerPort: 0,
@@ -80,12 +88,15 @@ extension ServerTests {
                     files.key("server"), "--listen-client-urls", urls, "--advertise-client-urls", urls,
                     "--listen-peer-urls", "http://127.0.0.1:\(try FreePorts.next())",
                 ])
+
             // `start` waits for the server with a plain-text read.
             try await server.start()
             #expect(try await server.etcdctl(["put", "a", "b"]).exitStatus == 0)
+
             let secure = ["--endpoints", "https://127.0.0.1:\(port)", "--cacert", files.authority, "get", "a"]
             let got = try await Shell.run([try Binaries.etcdctl()] + secure, environment: ["ETCDCTL_API": "3"])
             #expect(got.output == "a\nb\n", "\(got.errors)")
+
             await server.discard()
             files.folder.remove()
         }
@@ -94,7 +105,8 @@ extension ServerTests {
         func peerPortInUse() async throws {
             try await withServer { server in
                 // The member looks up and connects to other members when it finds that it cannot listen.
-                let (own, taken) = (try FreePorts.next(), server.clientPort)
+                let own = try FreePorts.next()
+                let taken = server.clientPort
                 let folder = try TestDirectory("in-use")
                 let others = (1...4).map { "m\($0)=http://localhost:\(20_000 + $0)" }.joined(separator: ",")
                 let second = try TestServer(
@@ -104,13 +116,16 @@ extension ServerTests {
                         "http://127.0.0.1:\(own)", "--advertise-client-urls", "http://127.0.0.1:\(own)",
                         "--listen-peer-urls", "http://127.0.0.1:\(taken)", "--initial-advertise-peer-urls",
                         "http://127.0.0.1:\(taken)", "--initial-cluster", "m0=http://127.0.0.1:\(taken),\(others)",
-                        // In strict mode, a task for an ended event loop ends the process.
+                        // In strict mode, a task for a stopped event loop crashes the process.
                     ], environment: ["SWIFTNIO_STRICT": "1"])
+
                 try second.launch()
                 #expect(await second.waitForEnd(within: .seconds(60)) == 1)
+
                 let reason = "listen tcp 127.0.0.1:\(taken): bind: address already in use"
                 let errors = second.logText.split(separator: "\n").filter { !$0.contains("\"level\":\"info\"") }
-                #expect(errors.last?.contains(reason) == true && !second.logText.contains("EventLoop"), "\(errors)")
+                #expect(errors.last?.contains(reason) == true, "\(errors)")
+                #expect(!second.logText.contains("EventLoop"), "\(errors)")
                 await second.discard()
             }
         }

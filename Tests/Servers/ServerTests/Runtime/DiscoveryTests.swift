@@ -7,7 +7,7 @@ import SwiftProtobuf
 import Testing
 
 extension ServerTests {
-    /// Discovery, and `martlet gateway`. The processes of a test end when it releases them.
+    /// Discovery, and `martlet gateway`. The processes of a test are killed when it releases them.
     @Suite("discovery and proxy") final class DiscoveryTests {
         private let folder: TestDirectory
         private var servers: [TestServer] = []
@@ -36,7 +36,8 @@ extension ServerTests {
             _ name: String, _ flags: [String], ports: Int? = nil, scheme: String = "http"
         ) throws -> TestServer {
             let port = try ports ?? FreePorts.next(2)
-            let (client, peer) = ("\(scheme)://127.0.0.1:\(port)", "http://127.0.0.1:\(port + 1)")
+            let client = "\(scheme)://127.0.0.1:\(port)"
+            let peer = "http://127.0.0.1:\(port + 1)"
             return try launch(
                 [
                     "--name", name, "--data-dir", folder.path("\(port)"), "--listen-client-urls", client,
@@ -72,14 +73,17 @@ extension ServerTests {
         private func serveNames(_ records: [(name: String, port: Int)]) async throws {
             let unique = try FreePorts.next()
             let address = "127.53.\(unique >> 8).\(unique & 255)"
-            let (settings, log) = (folder.path("resolv.conf"), folder.path("names"))
+            let settings = folder.path("resolv.conf")
+            let log = folder.path("names")
             try "nameserver \(address)\noptions timeout:30\n".write(toFile: settings, atomically: true, encoding: .utf8)
+
             nameServer = try ChildProcess(
                 [
                     "/usr/sbin/dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--local=/#/",
                     "--bind-interfaces", "--listen-address=\(address)",
                 ] + records.map { "--srv-host=\($0.name),localhost,\($0.port)" }, output: log, errors: log)
             try await eventually("dnsmasq has started") { Shell.read(log).contains("started") }
+
             wrapper = [
                 "unshare", "-m", "/bin/sh", "-c", "mount --bind '\(settings)' /etc/resolv.conf && exec \"$0\" \"$@\"",
             ]
@@ -97,6 +101,7 @@ extension ServerTests {
                 _ = try await client.userAdd(.with { ($0.name, $0.password) = ("root", "pw") })
                 _ = try await client.userGrantRole(.with { ($0.user, $0.role) = ("root", "root") })
                 _ = try await client.authEnable()
+
                 let flags = [
                     "--discovery-endpoints=127.0.0.1:\(try FreePorts.next()),\(service.endpoint)",
                     "--discovery-token=t",
@@ -104,17 +109,20 @@ extension ServerTests {
                 ]
                 let first = try member("a", flags)
                 try await wait(first, logs: "waiting for peers")
+
                 await expectEnd(try member("a", flags), "choose another --name")
                 await expectEnd(try member("b", flags + ["--discovery-token=none"]), "size key not found")
                 await expectEnd(try member("b", flags + ["--discovery-token=bad"]), "size key is bad")
                 await expectEnd(try member("b", flags + ["--discovery-token=secret"]), "/TOKEN/members/1 is")
                 await expectEnd(try member("b", flags + ["--discovery-user=root:x"]), "authentication failed")
                 await expectEnd(try member("b", flags + ["--discovery-srv=x"]), "multiple discovery")
+
                 await service.terminate()
                 let second = try member("b", flags)
                 try await service.start()
                 try await expectCluster([first, second], names: ["a", "b"])
                 await expectEnd(try member("c", flags), "cluster is full")
+
                 // A member with data restarts without the discovery service.
                 await service.killHard()
                 await first.killHard()
@@ -127,9 +135,11 @@ extension ServerTests {
             let ports = try (0..<3).map { _ in try FreePorts.next(2) }
             try await serveNames(
                 ports.map { ("_etcd-server-x._tcp.a.test", $0 + 1) } + ports.map { ("_etcd-client-x._tcp.a.test", $0) })
+
             let flags = ["--discovery-srv=a.test", "--discovery-srv-name=x"]
             let members = try zip(["a", "b", "c"], ports).map { try member($0, flags, ports: $1) }
             try await expectCluster(members, names: ["a", "b", "c"])
+
             await expectEnd(try member("d", flags), "cannot find local etcd member")
             await expectEnd(try member("d", ["--discovery-srv=a.test"]), "_etcd-server._tcp.a.test: no such host")
 
@@ -138,6 +148,7 @@ extension ServerTests {
             let status = try await Shell.run(tool)
             for port in ports { #expect(status.output.contains("http://localhost:\(port), ")) }
             #expect(try await Shell.run(tool + ["--insecure-discovery=false"]).errors.contains("no endpoint with TLS"))
+
             try await expectCluster([try gateway(flags + ["--insecure-discovery"])], names: ["a", "b", "c"])
             await expectEnd(try gateway(flags), "no endpoints found")
         }
@@ -152,6 +163,7 @@ extension ServerTests {
             try await server.waitUntilServing()
             try await serveNames(
                 ["localhost", "forged.test"].map { ("_etcd-client-ssl._tcp.\($0)", server.clientPort) })
+
             let tool =
                 wrapper + [
                     try Binaries.martlet() + "ctl", "--command-timeout=60s", "--cacert", files.authority,
@@ -159,8 +171,10 @@ extension ServerTests {
                 ]
             #expect(try await Shell.run(tool + ["localhost"]).output == "OK\n")
             #expect(try await Shell.run(tool + ["forged.test"]).errors.contains("not for forged.test"))
+
             let flags = ["--trusted-ca-file", files.authority, "--discovery-srv"]
             await expectEnd(try gateway(flags + ["forged.test"]), "no endpoints found")
+
             // The discovery service is reached with TLS, through the gateway.
             let proxy = try gateway(flags + ["localhost"])
             let service = [
@@ -176,6 +190,7 @@ extension ServerTests {
             let proxy = try gateway(members.map { "--endpoints=\($0.endpoint)" } + ["--retry-delay=1ms"])
             try await wait(proxy, logs: "ready to proxy client requests")
             let descriptors = proxy.descriptorCount
+
             func reached() async throws -> String {
                 let client = try proxy.client()
                 let value = Data(repeating: .random(in: 0...255), count: 1 << 20)
@@ -185,16 +200,21 @@ extension ServerTests {
                 await client.close()
                 return name
             }
+
             for name in ["a", "b"] { try await eventually("\(name) is reached") { try await reached() == name } }
+
             await members[0].killHard()
             for _ in 0..<2 { #expect(try await reached() == "b") }
             try await wait(proxy, logs: "deactivated endpoint")
+
             try await members[0].start()
             try await eventually("a is reached again") { try await reached() == "a" }
             try await eventually("all sockets are closed") { proxy.descriptorCount <= descriptors }
+
             await expectEnd(try gateway(["--listen-addr=127.0.0.1:\(proxy.clientPort)"]), "address already in use")
             await expectEnd(try gateway(["--listen-addr=localhost:2379"]), "should not resolve to the gateway")
             await expectEnd(try gateway(["--endpoints=a:b"]), "error parsing endpoint")
+
             #expect(await proxy.terminate() == 128 + SIGTERM)
         }
     }

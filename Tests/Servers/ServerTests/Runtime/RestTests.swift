@@ -6,6 +6,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// An idle server seldom wakes its threads.
     @Suite("a resting server") struct Rest {
         /// The number of times that the server's threads have gone to sleep.
         private func sleeps(_ server: TestServer) throws -> Int {
@@ -35,13 +36,16 @@ extension ServerTests {
                 var grant = Etcdserverpb_LeaseGrantRequest()
                 grant.ttl = 3600
                 _ = try await client.leaseGrant(grant)
+
                 try await waitForRest(server)
+
                 grant.ttl = 8
                 try await client.put("a", Data(), lease: try await client.leaseGrant(grant).id)
                 var types: [Bool] = []
                 while types.count < 2 {
                     types += try #require(try await events.nextMessage()).events.map { $0.type == .delete }
                 }
+
                 #expect(types == [false, true])
                 await client.close()
             }

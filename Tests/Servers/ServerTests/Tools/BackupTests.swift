@@ -6,6 +6,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// `--backup-to` saves snapshots on a schedule, and keeps the newest.
     @Suite("scheduled backups") struct Backups {
         private static let schedule = ["--backup-interval=1s", "--backup-keep=2"]
 
@@ -20,11 +21,13 @@ extension ServerTests {
                 for number in 0..<megabytes { try await client.put("/\(number)", value) }
                 return try await client.hashKV().hash
             }
+
             let count = try await metric("duration_seconds_count", server)
             try await eventually("three more backups are made", within: .seconds(180)) {
                 try await metric("duration_seconds_count", server) >= count + 3
             }
             #expect(try await metric("last_size_bytes", server) > Double(megabytes << 20))
+
             await server.terminate()
             return hash
         }
@@ -35,18 +38,23 @@ extension ServerTests {
             defer { folder.remove() }
             let place = folder.path("mount/backups")
             func names() throws -> [String] { try FileManager.default.contentsOfDirectory(atPath: place).sorted() }
+
             try await withServer(.martlet, ["--backup-to", place] + Self.schedule) { server in
                 try await eventually("a backup fails") { try await metric("failures_total", server) > 0 }
                 #expect(try await metric("last_success_timestamp_seconds", server) == 0)
+
                 let foreign = "martlet-0-20200101T000000Z.snapshot"
                 try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: true)
                 try Data().write(to: URL(fileURLWithPath: "\(place)/\(foreign)"))
                 let hash = try await backUp(megabytes: 1, server)
+
                 let kept = try names()
                 // A stop during the read-back leaves that backup, and the one that it would have replaced.
                 let wasCut = !server.logText.contains(kept[kept.count - 1])
-                try #require(kept.count == (wasCut ? 4 : 3) && kept[0] == foreign, "\(kept)")
+                try #require(kept.count == (wasCut ? 4 : 3), "\(kept)")
+                try #require(kept[0] == foreign, "\(kept)")
                 #expect(try await Tool.succeed(["hashkv", "\(place)/\(kept[2])"]).hasPrefix("\(hash), "))
+
                 try server.launch(["--backup-interval=1h"])
                 try await server.waitUntilServing()
                 try await eventually("the last backup is found") {
@@ -63,7 +71,8 @@ extension ServerTests {
         func bucket() async throws {
             let folder = try TestDirectory("bucket")
             defer { folder.remove() }
-            let (address, secret) = ("127.0.0.1:\(try FreePorts.next())", "top/secret+1")
+            let address = "127.0.0.1:\(try FreePorts.next())"
+            let secret = "top/secret+1"
             let minio = try ChildProcess(
                 [Binaries.environment("MARTLET_MINIO") ?? "", "server", "--address", address, folder.path("data")],
                 environment: [
@@ -71,6 +80,7 @@ extension ServerTests {
                     "MINIO_UPDATE": "off", "HOME": folder.root,
                 ], output: folder.path("log"), errors: folder.path("log"))
             defer { minio.signal(SIGKILL) }
+
             func curl(_ path: String, _ more: String...) async throws -> Shell.Result {
                 let signing = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "user:\(secret)"]
                 return try await Shell.run(["curl", "-f", "http://\(address)/backups\(path)"] + signing + more)
@@ -83,17 +93,23 @@ extension ServerTests {
                 try await server.start()
                 return server
             }
+
             try await eventually("the bucket is made") { try await curl("", "-X", "PUT").exitStatus == 0 }
+
             let wrong = try await start(secret: "wrong")
             try await eventually("the refusal is logged") { wrong.logText.contains("SignatureDoesNotMatch") }
             await wrong.discard()
+
             let server = try await start(secret: secret)
             // A backup of this size is uploaded in two parts.
             let hash = try await backUp(megabytes: 9, server)
             await server.discard()
+
             let keys = try await curl("").output.matches(of: /<Key>([^<]*)/).map { String($0.1) }
             // With a slow bucket, the member may stop before it has deleted the oldest backup.
-            try #require((2...3).contains(keys.count) && keys[1].hasPrefix("a/b/martlet-"), "\(keys)")
+            try #require((2...3).contains(keys.count), "\(keys)")
+            try #require(keys[1].hasPrefix("a/b/martlet-"), "\(keys)")
+
             _ = try await curl("/" + keys[1], "-o", folder.path("backup"))
             #expect(try await Tool.succeed(["hashkv", folder.path("backup")]).hasPrefix("\(hash), "))
         }

@@ -1,11 +1,13 @@
 import Foundation
 import MartletClient
 import MartletEtcdAPI
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// Tests the commands and the script that work with several members.
     @Suite("tools for clusters") struct ClusterToolTests {
         @Test("top --once shows each member with its lag and rates, and marks members that are down")
         func top() async throws {
@@ -14,12 +16,14 @@ extension ServerTests {
                 let client = try members.servers[0].client()
                 try await client.put("/a", "b")
                 await client.close()
+
                 let arguments = ["--endpoints", members.endpoints, "top", "--once", "--interval", "100ms"]
                 // The tool may consider a slow member down, and a member may not have published its name yet.
                 let rows = try await table(arguments) { text, rows in
                     text.contains("3 members, 3 responding") && rows.dropFirst(2).map(\.first) == ["m1", "m2", "m3"]
                         && rows.dropFirst(2).filter { $0.contains("leader") }.count == 1
                 }
+
                 #expect(rows.count == 5)
                 #expect(rows[0].starts(with: ["cluster"]))
                 #expect(rows[1].starts(with: ["MEMBER", "ID", "ROLE", "TERM", "INDEX", "APPLIED", "LAG"]))
@@ -29,9 +33,13 @@ extension ServerTests {
                     // The columns are two sizes with units, the writes per second, the p99 of syncs, and the round trip
                     // time.
                     #expect(row.count == 14, "\(row)")
-                    #expect(Int(row[3]) ?? 0 > 0 && Int(row[4]) ?? 0 > 0 && Int(row[6]) != nil, "\(row)")
-                    #expect(row[12].hasSuffix("ms") && row[13].hasSuffix("ms"), "\(row)")
+                    #expect(Int(row[3]) ?? 0 > 0, "\(row)")
+                    #expect(Int(row[4]) ?? 0 > 0, "\(row)")
+                    #expect(Int(row[6]) != nil, "\(row)")
+                    #expect(row[12].hasSuffix("ms"), "\(row)")
+                    #expect(row[13].hasSuffix("ms"), "\(row)")
                 }
+
                 await members.servers[2].killHard()
                 let after = try await table(arguments) { text, _ in text.contains("3 members, 2 responding") }
                 #expect(after.contains { $0.first == "m3" && $0.contains("down") })
@@ -53,16 +61,16 @@ extension ServerTests {
 
         @Test("the script of `make cluster` starts a cluster, writes, reads and stops it")
         func makeCluster() async throws {
-            let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../..")
             let bin = URL(fileURLWithPath: try Binaries.martlet()).deletingLastPathComponent().path
             // The port after each client port is for peers.
             let ports = try (0..<3).map { _ in try FreePorts.next(2) }
+
             let result = try await Shell.run(
                 [
-                    root.appendingPathComponent("scripts/cluster").standardized.path, "--check", "--bin", bin,
-                    "--ports",
+                    Repository.path("scripts/cluster"), "--check", "--bin", bin, "--ports",
                     ports.map(String.init).joined(separator: ","),
                 ], environment: ["SWIFT_BACKTRACE": "enable=no"], atMost: .seconds(180))
+
             #expect(result.exitStatus == 0, "\(result.output)\(result.errors)")
             #expect(result.output.hasSuffix("cluster: written and read\n"))
         }
@@ -78,6 +86,7 @@ extension ServerTests {
                 let patience = ["--command-timeout=60s", "--dial-timeout=60s"]
                 let one = patience + ["--endpoints", "127.0.0.1:\(members.servers[0].clientPort)"]
                 let all = patience + ["--endpoints", members.endpoints]
+
                 let client = try members.servers[0].client()
                 try await client.put("/a", "b")
                 let list = try await client.memberList().members
@@ -86,11 +95,13 @@ extension ServerTests {
                 let own = String(status.header.memberID, radix: 16)
                 let leader = String(status.leader, radix: 16)
                 let peer = list[0].peerUrls[0]
+
                 // Members count as healthy only after they have been connected for a few seconds.
                 try await eventually("a change of the members is let through") {
                     let refused = try await Tool.run(one + words("member add x --peer-urls \(peer)"))
                     return !refused.errors.contains("unhealthy cluster")
                 }
+
                 let comparison = try Comparison()
                 for format in ["simple", "json", "fields", "table", "protobuf"] {
                     for command in [
@@ -103,6 +114,7 @@ extension ServerTests {
                         try await comparison.check(one + ["-w", format] + words(command))
                     }
                 }
+
                 for command in [
                     "member add", "member add a", "member add a b --peer-urls x", "member add a --peer-urls x",
                     "member add a --peer-urls http://x", "member add a --peer-urls http://x:1/y",
@@ -112,6 +124,7 @@ extension ServerTests {
                 ] {
                     try await comparison.check(one + words(command))
                 }
+
                 try await comparison.check(all + ["move-leader", "1234"])
                 try await comparison.check(all + ["move-leader", leader])
             }
@@ -137,11 +150,14 @@ private struct Comparison {
             if arguments.contains(where: ["status", "hashkv", "--hex"].contains) {
                 actual.output = ServerTests.ToolParity.withoutAdditions(actual.output, to: expected.output)
             }
-            let (theirs, ours) = (words(of: expected), words(of: actual))
+
+            let theirs = words(of: expected)
+            let ours = words(of: actual)
             if theirs != ours, !isLast {
                 try await Task.sleep(for: .seconds(1))
                 continue
             }
+
             #expect(ours == theirs, "\(arguments)")
             return
         }

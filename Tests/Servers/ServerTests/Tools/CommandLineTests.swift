@@ -4,6 +4,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// Tests the flags, errors and exit codes of `martletctl`.
     @Suite("the tool's command line") struct CommandLineTests {
         private static let failing = [
             "get a", "get a b --prefix", "get a -w wrong", "get", "put a b", "put a b --lease=zz", "del a",
@@ -35,9 +36,11 @@ extension ServerTests {
             // etcdctl's dial does not wait for the server. A short --dial-timeout only makes it fail in another way
             // when the machine is busy.
             let arguments = ["--command-timeout=300ms"] + endpoints + words
+
             let expected = try await Shell.run(
                 [try Binaries.referenceEtcdctl()] + arguments, environment: ["ETCDCTL_API": "3"])
             let actual = try await Tool.run(arguments)
+
             #expect(actual.exitStatus == expected.exitStatus, "\(line)")
             #expect(actual.output == expected.output, "\(line)")
             #expect(lastLine(actual.errors) == lastLine(expected.errors), "\(line)")
@@ -53,9 +56,12 @@ extension ServerTests {
             if !result.errors.contains("refused") {
                 result = try await Tool.run(["--endpoints", endpoint, "get", "a", "--command-timeout=30s"])
             }
-            #expect(result.exitStatus == 1 && result.output == "")
+
+            #expect(result.exitStatus == 1)
+            #expect(result.output == "")
             #expect(result.errors.hasPrefix("cannot connect to \(endpoint): "))
-            #expect(result.errors.contains(": connection refused\n") && !result.errors.contains("errno"))
+            #expect(result.errors.contains(": connection refused\n"))
+            #expect(!result.errors.contains("errno"))
         }
 
         @Test(
@@ -66,8 +72,11 @@ extension ServerTests {
             defer { folder.remove() }
             let endpoint = "unix://" + folder.path("absent.sock")
             let words = command.split(separator: " ").map(String.init)
+
             let result = try await Tool.run(words + ["--endpoints", endpoint, "--command-timeout=3s"])
-            #expect(result.exitStatus == 1 && !result.errors.contains("errno"), "\(result.errors)")
+            #expect(result.exitStatus == 1, "\(result.errors)")
+            #expect(!result.errors.contains("errno"), "\(result.errors)")
+
             // On a busy machine the reason can be a timeout.
             let report = result.errors.split(separator: "\n").drop { !$0.hasPrefix("cannot connect to \(endpoint): ") }
             #expect(report.dropFirst().first?.hasPrefix("  Check that ") == true, "\(result.errors)")
@@ -78,11 +87,15 @@ extension ServerTests {
             try await withServer(.martlet) { server in
                 let arguments = ["--endpoints", "127.0.0.1:\(server.clientPort)"]
                 let script = #"test -n "$ETCD_LOCK_REV" && echo "$ETCD_LOCK_KEY"; exit 3"#
+
                 let run = try await Tool.run(arguments + ["lock", "name", "--", "sh", "-c", script])
-                #expect(run.exitStatus == 3 && run.errors == "Error: exit status 3\n", "\(run.errors)")
+                #expect(run.exitStatus == 3, "\(run.errors)")
+                #expect(run.errors == "Error: exit status 3\n", "\(run.errors)")
                 #expect(run.output.hasPrefix("name/"))
+
                 let left = try await Tool.run(arguments + ["get", "name/", "--prefix"])
-                #expect(left.exitStatus == 0 && left.output == "")
+                #expect(left.exitStatus == 0)
+                #expect(left.output == "")
             }
         }
 
@@ -92,17 +105,25 @@ extension ServerTests {
                 func run(_ line: String) async throws -> Shell.Result {
                     try await server.etcdctl(EtcdctlStep(line).arguments, program: Binaries.martlet() + "ctl")
                 }
+
                 let object = #"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a","namespace":"b"}}"#
                 #expect(try await run("put /registry/configmaps/b/a \(object)").exitStatus == 0)
                 #expect(try await run("get cm -A -oname").output == "configmap/a\n")
+
                 let bare = try await run("get cm")
-                #expect(bare.exitStatus == 0 && bare.output == "" && bare.errors.contains("martletctl resource get cm"))
+                #expect(bare.exitStatus == 0)
+                #expect(bare.output == "")
+                #expect(bare.errors.contains("martletctl resource get cm"))
+
                 let bench = try await run("bench put --total 50 --warm-up 0s --conns 1 --clients 2 --consistency s")
-                #expect(bench.exitStatus == 0 && bench.output.contains("throughput"), "\(bench.errors)")
+                #expect(bench.exitStatus == 0, "\(bench.errors)")
+                #expect(bench.output.contains("throughput"), "\(bench.errors)")
+
                 for flags in ["", "--limit 20", "--keys-only --rev 30"] {
                     let line = "get /martlet-bench/ --prefix -w json \(flags)"
                     let whole = try await run(line).output
-                    #expect(try await run(line + " --stream").output == whole && whole.contains("kvs"))
+                    #expect(try await run(line + " --stream").output == whole)
+                    #expect(whole.contains("kvs"))
                 }
             }
         }
@@ -112,6 +133,7 @@ extension ServerTests {
             try await withBothServers { server, silent in
                 silent.signal(SIGSTOP)
                 defer { silent.signal(SIGCONT) }
+
                 let endpoints = ["--endpoints", silent.endpoint, "--endpoints", server.endpoint]
                 let limits = ["--dial-timeout=60s", "--command-timeout=10s"]
                 let output = try await Tool.succeed(endpoints + limits + ["put", "a", "b"])
@@ -134,10 +156,14 @@ extension ServerTests {
                 let arguments = ["--endpoints", "127.0.0.1:\(server.clientPort)"]
                 let put = try await Tool.run(arguments + ["put", "big", String(repeating: "x", count: 2000)])
                 #expect(put.exitStatus == 0, "\(put.errors)")
+
                 let taken = try await Tool.run(arguments + ["get", "big", "--max-recv-bytes=3000"])
-                #expect(taken.exitStatus == 0 && taken.output.utf8.count == 2005, "\(taken.errors)")
+                #expect(taken.exitStatus == 0, "\(taken.errors)")
+                #expect(taken.output.utf8.count == 2005, "\(taken.errors)")
+
                 let refused = try await Tool.run(arguments + ["get", "big", "--max-recv-bytes=1000"])
-                #expect(refused.exitStatus == 1 && refused.output == "")
+                #expect(refused.exitStatus == 1)
+                #expect(refused.output == "")
                 #expect(refused.errors.contains("received message larger than max"), "\(refused.errors)")
             }
         }
@@ -155,8 +181,10 @@ extension ServerTests {
                     workload.split(separator: " ").map(String.init)
                     + ["--total", "50", "--warm-up", "0s", "--conns", "1", "--clients", "2"]
                 let list = ["get", "", "--prefix", "--keys-only"]
+
                 try await Tool.bench(endpoint, bench + ["--keep"])
                 #expect(try await Tool.succeed(endpoint + list).contains("/martlet-bench/"))
+
                 try await Tool.bench(endpoint, bench)
                 #expect(try await Tool.succeed(endpoint + list) == "00000002\n\n")
             }
@@ -168,7 +196,10 @@ extension ServerTests {
         func help(_ line: String) async throws {
             let words = line.split(separator: " ").map(String.init)
             let result = try await Tool.run(["--endpoints", "127.0.0.1:1"] + words)
-            #expect(result.exitStatus == 0 && result.output.contains("USAGE: martletctl") && result.errors == "")
+
+            #expect(result.exitStatus == 0)
+            #expect(result.output.contains("USAGE: martletctl"))
+            #expect(result.errors == "")
         }
 
         @Test(
@@ -182,7 +213,10 @@ extension ServerTests {
             ])
         func advice(line: String, expected: String) async throws {
             let result = try await Tool.run(line.split(separator: " ").map(String.init))
-            #expect(result.exitStatus == 1 && result.output == "" && result.errors.contains(expected))
+
+            #expect(result.exitStatus == 1)
+            #expect(result.output == "")
+            #expect(result.errors.contains(expected))
         }
     }
 }

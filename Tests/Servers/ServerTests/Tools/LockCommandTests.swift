@@ -7,6 +7,7 @@ import SwiftProtobuf
 import Testing
 
 extension ServerTests {
+    /// `martletctl lock` and `elect` never go on after they have lost their key.
     @Suite("lock and elect") struct LockCommandTests {
         enum Loss: CaseIterable { case revocation, deletion, server, holder }
 
@@ -35,7 +36,9 @@ extension ServerTests {
                 let lock = try start(["lock", "l", "--ttl", ttl, "--", "sh", "-c", Self.stubborn, ids], server, folder)
                 try await eventually("the command runs") { Shell.read(ids).hasSuffix("\n") }
                 var processes = Shell.read(ids).split(whereSeparator: \.isWhitespace)
-                #expect(processes.count == 2 && processes.allSatisfy(runs))
+                #expect(processes.count == 2)
+                #expect(processes.allSatisfy(runs))
+
                 let client = try server.client()
                 let record = try #require(try await client.list("l/").kvs.first)
                 switch loss {
@@ -45,8 +48,10 @@ extension ServerTests {
                 case .holder: lock.signal(SIGKILL)
                 }
                 await client.close()
+
                 #expect(await lock.wait(atMost: .seconds(60)) == (loss == .holder ? 128 + SIGKILL : 1))
                 #expect(loss == .holder || Shell.read(folder.path("output")).contains("the lock was lost"))
+
                 // On a terminal the command has no process group of its own, so the kernel kills only the shell.
                 if loss == .holder, FileHandle(forReadingAtPath: "/dev/tty") != nil {
                     _ = pid_t(processes.removeLast()).map { kill($0, SIGKILL) }
@@ -68,10 +73,12 @@ extension ServerTests {
                 let words = ["lock", "l", "--ttl", "3000", "--", "env", "--default-signal", "sh", "-c", script, state]
                 let lock = try start(words, server, folder)
                 try await eventually("the command runs") { Shell.read(state) == "ready\n" }
+
                 lock.signal(number)
                 try await eventually("the command has the signal") { Shell.read(state) == "signalled\n" }
                 let client = try server.client()
                 #expect(try await client.list("l/").count == 1)
+
                 try FileManager.default.removeItem(atPath: state)
                 #expect(await lock.wait(atMost: .seconds(60)) == 7)
                 #expect(try await client.list("l/").count == 0)
@@ -88,9 +95,11 @@ extension ServerTests {
             try await withServer { server in
                 let holder = try start(words, server, folder)
                 try await eventually("it holds the key") { Shell.read(folder.path("output")).hasPrefix("l/") }
+
                 try await Tool.succeed([
                     "--endpoints", server.endpoint, "--command-timeout=60s", "del", "l/", "--prefix",
                 ])
+
                 #expect(await holder.wait(atMost: .seconds(60)) == 1)
                 #expect(Shell.read(folder.path("output")).hasSuffix("session expired\n"))
             }

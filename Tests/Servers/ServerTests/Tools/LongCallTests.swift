@@ -31,6 +31,7 @@ extension ServerTests {
             try await withServer(.martlet, ["--bcrypt-cost=4"]) { server in
                 let client = try await Self.enableAuth(server)
                 let lease = try await client.leaseGrant(.with { $0.ttl = 600 }).id
+
                 try await Self.revokeTokens(client)
                 let renewal = try await client.renew(lease: lease)
                 #expect(renewal.ttl == 600)
@@ -59,8 +60,10 @@ extension ServerTests {
                 let ann = try server.client(user: "ann", password: "pw")
                 let stream = try await ann.observe(.with { $0.name = Data("e".utf8) })
                 try await Self.waitForWatchers(1, server)
+
                 _ = try await client.userRevokeRole(.with { ($0.name, $0.role) = ("ann", "root") })
                 try await client.delete("e/1")
+
                 let error = await failure { for try await _ in stream {} }
                 #expect(error?.message == "etcdserver: permission denied")
                 try await Self.waitForWatchers(0, server)
@@ -82,6 +85,7 @@ extension ServerTests {
                 let output = server.folder.path("lock")
                 let lock = try Self.start(["--endpoints", server.endpoint, "lock", "--ttl=3", "l"], output: output)
                 try await eventually("the lock is held") { !Shell.read(output).isEmpty }
+
                 server.signal(SIGSTOP)
                 let status = await lock.wait(atMost: .seconds(60))
                 #expect(status == 1, "\(Shell.read(output))")
@@ -94,17 +98,22 @@ extension ServerTests {
                 try await members.start()
                 let client = try members.servers[1].client()
                 try await client.put("l/holder", "")
+
                 let output = members.folder.path("lock")
                 let lock = try Self.start(["--endpoints", members.endpoints, "lock", "--ttl=600", "l"], output: output)
                 var keys = Etcdserverpb_RangeRequest()
-                (keys.key, keys.rangeEnd) = (Data("l/".utf8), Data("l0".utf8))
+                keys.key = Data("l/".utf8)
+                keys.rangeEnd = Data("l0".utf8)
                 try await eventually("the command waits") { try await client.range(keys).count == 2 }
                 let waiter = try await client.range(keys).kvs[0]
+
                 await members.servers[0].terminate()
                 try await eventually("the holder leaves") { (try? await client.delete("l/holder")) != nil }
                 try await eventually("the lock is held") { Shell.read(output).contains("l/") }
+
                 let left = try await client.range(keys).kvs
-                #expect(left == [waiter] && lock.exitStatus == nil)
+                #expect(left == [waiter])
+                #expect(lock.exitStatus == nil)
                 await client.close()
             }
         }

@@ -9,6 +9,7 @@ import SwiftProtobuf
 import Testing
 
 extension ServerTests {
+    /// A salvage saves what a damaged store and its log still contain, and lists what is lost.
     @Suite("snapshot restore --salvage") struct Salvages {
         /// A killed member. Its store has the keys `stored/`, and only its log has the keys `logged/`.
         private struct Source {
@@ -29,6 +30,7 @@ extension ServerTests {
                     _ = try await client.optimisticPut(
                         "stored/twice", Data("value-failed".utf8), expected: first, getOnFailure: true)
                 }
+
                 await server.terminate()
                 try await server.start()
                 values = try await server.asRoot { client in
@@ -46,15 +48,18 @@ extension ServerTests {
                 let copy = Copy(path: target.folder.path("old"))
                 _ = try await Shell.run(["cp", "-a", "--sparse=always", server.folder.path("data"), copy.path])
                 try damage(copy)
+
                 let listing = ["find", copy.path, "-printf", "%p %s %T@\\n"]
                 let before = try await Shell.run(listing).output
                 let output = try await Tool.succeed([
                     "snapshot", "restore", "--salvage", copy.path, "--data-dir", target.folder.path("data"),
                 ])
                 #expect(try await Shell.run(listing).output == before)
+
                 try await target.start()
                 let found = try await target.asRoot(Salvages.values)
                 await target.discard()
+
                 let changed = Set(values.keys).union(found.keys).filter { values[$0] != found[$0] }
                 return (
                     output.split(separator: "\n").map(String.init),
@@ -108,17 +113,21 @@ extension ServerTests {
             let damages: [String: (Copy) throws -> Void] = [
                 "values": { for text in ["value-once", "value-second"] { try $0.flipBit(of: text, in: $0.store) } },
                 "a leaf": { try $0.zeroPages { $0.range(of: Data("value-once".utf8)) != nil } },
+                // Byte 10 has the flags of an LMDB page.
                 "all branches": { try $0.zeroPages { $0[10] == 1 } },
                 "both roots": { try $0.zeroPages { $0[10] == 8 } },
                 "the log's header": { copy in try copy.edit(copy.log) { $0.resetBytes(in: 0..<512) } },
             ]
+
             for (name, damage) in damages {
                 let (lines, changes) = try await source.salvage(damage)
                 // Without its checksum, the second value cannot be told from the failed one.
                 if name == "a leaf" {
-                    #expect(changes == ["stored/twice": "missing"] && lines.contains("lost\tstored/twice"), "\(lines)")
+                    #expect(changes == ["stored/twice": "missing"], "\(lines)")
+                    #expect(lines.contains("lost\tstored/twice"), "\(lines)")
                 } else {
-                    #expect(changes == [:] && lines.contains("Nothing is lost but the history."), "\(name): \(lines)")
+                    #expect(changes == [:], "\(name): \(lines)")
+                    #expect(lines.contains("Nothing is lost but the history."), "\(name): \(lines)")
                 }
             }
             await source.server.discard()
@@ -134,6 +143,7 @@ extension ServerTests {
                 try copy.flipBit(of: "value-failed", in: copy.log)
                 for file in [copy.store, copy.log] { try copy.flipBit(of: "logged-second", in: file) }
             }
+
             #expect(
                 changes == ["stored/once": "missing", "stored/twice": "value-first", "logged/twice": "logged-first"])
             #expect(
@@ -146,7 +156,8 @@ extension ServerTests {
             #expect(withoutLog.lines.contains { $0.hasPrefix("Warning: ") && $0.contains("holds no log") })
 
             let withoutStore = try await source.salvage { try FileManager.default.removeItem(atPath: $0.store) }
-            #expect(withoutStore.changes == [:] && withoutStore.lines.contains { $0.contains("the store is lost") })
+            #expect(withoutStore.changes == [:])
+            #expect(withoutStore.lines.contains { $0.contains("the store is lost") })
             await source.server.discard()
         }
 
@@ -155,10 +166,13 @@ extension ServerTests {
             let source = try await Source()
             let data = Copy(path: source.server.folder.path("data"))
             try data.flipBit(of: "value-once", in: data.store)
+
             let output = try await Tool.succeed([
                 "snapshot", "restore", "--salvage", data.path, "--data-dir", data.path, "--replace",
             ])
-            #expect(output.contains("Nothing is lost") && output.contains("The old data is in"), "\(output)")
+            #expect(output.contains("Nothing is lost"), "\(output)")
+            #expect(output.contains("The old data is in"), "\(output)")
+
             try await source.server.start()
             #expect(try await source.server.asRoot(Salvages.values) == source.values)
             await source.server.discard()
@@ -167,17 +181,23 @@ extension ServerTests {
         @Test("--replace refuses to leave a member's separate log behind, and its remedy works")
         func separateLog() async throws {
             try await withPlanned(count: 1) { members in
-                let (server, data, log) = (members.servers[0], members.dataDirectory(0), members.folder.path("log0"))
+                let server = members.servers[0]
+                let data = members.dataDirectory(0)
+                let log = members.folder.path("log0")
                 func start() async throws {
                     try server.launch(["--wal-dir", log])
                     try await server.waitUntilServing()
                 }
+
                 try await start()
                 _ = try await server.asRoot { try await $0.put("a", "logged") }
                 await server.killHard()
+
                 let command = ["snapshot", "restore", "--salvage", data, "--data-dir", data, "--replace"]
                 let refusal = try await Tool.run(command + ["--salvage-wal-dir", log])
-                #expect(refusal.exitStatus == 1 && refusal.errors.contains("give --wal-dir \(log)"), "\(refusal)")
+                #expect(refusal.exitStatus == 1, "\(refusal)")
+                #expect(refusal.errors.contains("give --wal-dir \(log)"), "\(refusal)")
+
                 try await Tool.succeed(command + ["--wal-dir", log])
                 try await start()
                 #expect(try await server.asRoot(Salvages.values) == ["a": "logged"])
@@ -187,10 +207,12 @@ extension ServerTests {
         @Test("the temporary store has no name, and an output that fails leaves no unfinished store")
         func noCopyStays() async throws {
             try await withServer { server in
-                let (data, scratch) = (server.folder.path("data"), server.folder.path("scratch"))
+                let data = server.folder.path("data")
+                let scratch = server.folder.path("scratch")
                 _ = try await server.asRoot { try await $0.put("a", "secret") }
                 await server.terminate()
                 try FileManager.default.createDirectory(atPath: scratch, withIntermediateDirectories: true)
+
                 let plan = DataDirectoryRestore.Plan(
                     dataDirectory: server.folder.path("new"), members: [], memberID: .none, revisionBump: 0,
                     marksCompacted: true, salt: 1)
@@ -205,7 +227,8 @@ extension ServerTests {
                 let command = "\"$0\" snapshot restore --salvage \"$1\" --data-dir \"$1\" --replace >/dev/full"
                 _ = try await Shell.run(["sh", "-c", command, try Binaries.martlet() + "ctl", data])
                 let paths = try FileManager.default.subpathsOfDirectory(atPath: data)
-                #expect(paths.contains { $0.hasPrefix("before-restore-") } && !paths.contains { $0.contains(".new") })
+                #expect(paths.contains { $0.hasPrefix("before-restore-") })
+                #expect(!paths.contains { $0.contains(".new") })
             }
         }
 
@@ -219,7 +242,8 @@ extension ServerTests {
                     let result = try await Tool.run([
                         "snapshot", "restore", "--salvage", server.folder.path(source), "--data-dir", target,
                     ])
-                    #expect(result.exitStatus != 0 && result.errors.contains(reason), "\(result)")
+                    #expect(result.exitStatus != 0, "\(result)")
+                    #expect(result.errors.contains(reason), "\(result)")
                     #expect(!FileManager.default.fileExists(atPath: target))
                 }
             }

@@ -7,6 +7,7 @@ import MartletTransport
 import Testing
 
 extension ServerTests {
+    /// `snapshot restore` creates a new cluster from a snapshot, and refuses a damaged one.
     @Suite("snapshots saved and restored") struct SnapshotRestoreTests {
         /// A saved snapshot of a member with some history, and the expected contents.
         private struct Saved {
@@ -31,6 +32,7 @@ extension ServerTests {
                 let revision = try await client.delete("/data/1000001")
                 let clusterID = try await client.status().header.clusterID
                 await client.close()
+
                 let path = folder.path("snapshot")
                 let endpoint = "127.0.0.1:\(server.clientPort)"
                 try await Tool.succeed(["--endpoints", endpoint, "snapshot", "save", path])
@@ -46,10 +48,13 @@ extension ServerTests {
             #expect(all.header.revision == revision)
             #expect(all.header.clusterID != saved.clusterID)
             #expect(try await client.get("/old").kvs.first?.value == Data("second".utf8))
+
             let refused = await failure { _ = try await client.get("/old", revision: saved.revision) }
             #expect(refused == ClientError(.outOfRange, Self.compacted))
+
             let leases = try await client.leaseLeases().leases.map(\.id)
             #expect(leases == [saved.lease])
+
             // Such a watch comes from a client of the old cluster, which may have seen later revisions than the
             // snapshot has.
             for start in [saved.revision - 1, saved.revision + 1000] {
@@ -73,15 +78,19 @@ extension ServerTests {
             let mode = try FileManager.default.attributesOfItem(atPath: saved.path)[.posixPermissions] as? Int
             #expect(mode == 0o600)
             #expect(!FileManager.default.fileExists(atPath: saved.path + ".part"))
+
             try await withPlanned(count: 1) { members in
                 try await Tool.succeed(["snapshot", "restore", saved.path] + members.restoreFlags(0))
                 try await members.start()
+
                 let server = members.servers[0]
                 let revision = saved.revision + 1_000_000_000
                 try await check(server, saved, revision: revision)
+
                 let client = try server.client()
                 #expect(try await client.put("/new", "value") == revision + 1)
                 await client.close()
+
                 // Removed records and new writes stay the same after a crash.
                 await server.killHard()
                 try await server.start()
@@ -97,6 +106,7 @@ extension ServerTests {
             let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
+
             try await withPlanned(count: 3) { members in
                 for place in 0..<3 {
                     try await Tool.succeed(
@@ -104,11 +114,14 @@ extension ServerTests {
                             + members.restoreFlags(place))
                 }
                 try await members.start()
+
                 for server in members.servers { try await check(server, saved, revision: saved.revision + 5000) }
+
                 let first = try members.servers[0].client()
                 let revision = try await first.put("/new", "value")
                 #expect(try await first.memberList().members.map(\.name).sorted() == ["m1", "m2", "m3"])
                 await first.close()
+
                 var hashes: Set<UInt32> = []
                 for server in members.servers {
                     let client = try server.client()
@@ -125,14 +138,17 @@ extension ServerTests {
             let folder = try TestDirectory("restore")
             defer { folder.remove() }
             let saved = try await save(into: folder)
+
             try await withPlanned(count: 1) { members in
                 let walDirectory = members.folder.path("deep/er/wal")
                 try await Tool.succeed(
                     ["snapshot", "restore", saved.path, "--bump-revision", "0", "--wal-dir", walDirectory]
                         + members.restoreFlags(0))
                 #expect(!FileManager.default.fileExists(atPath: members.dataDirectory(0) + "/member/wal"))
+
                 try members.servers[0].launch(["--wal-dir", walDirectory])
                 try await members.servers[0].waitUntilServing()
+
                 let client = try members.servers[0].client()
                 let old = try await client.get("/old", revision: saved.revision - 2)
                 #expect(old.kvs.first?.value == Data("first".utf8))
@@ -149,6 +165,7 @@ extension ServerTests {
             let other = try TestDirectory("restore")
             defer { other.remove() }
             let otherImage = try await save(into: other)
+
             var seen: Set<String> = []
             let variants = [
                 [saved.path], [saved.path, "--bump-revision", "0"], [saved.path, "--bump-revision", "7"],
@@ -162,6 +179,7 @@ extension ServerTests {
                 let words = text.split(separator: " ")
                 seen.insert(String(words[words.firstIndex(of: "cluster").map { $0 + 1 } ?? 0]))
             }
+
             // As in etcd, a member's name is not part of its ID.
             #expect(seen.count == variants.count - 1)
         }
@@ -173,6 +191,7 @@ extension ServerTests {
             let path = folder.path("snapshot")
             try Data("the last backup".utf8).write(to: URL(fileURLWithPath: path))
             let megabytes = 48
+
             try await withServer { server in
                 let client = try server.client()
                 // The data cannot be compressed and is larger than all buffers on the way.
@@ -181,14 +200,17 @@ extension ServerTests {
                     try await client.put("/\(number)", try #require(try random.read(upToCount: 1 << 20)))
                 }
                 await client.close()
+
                 let save = try await stoppedSave(server, folder, path, bytesMax: megabytes << 19)
                 let mode = try FileManager.default.attributesOfItem(atPath: path + ".part")[.posixPermissions] as? Int
                 #expect(mode == 0o600)
+
                 await server.killHard()
                 save.signal(SIGCONT)
                 #expect(await save.wait(atMost: .seconds(60)) == 5)
                 #expect(Shell.read(folder.path("out")).hasPrefix("Error: "))
             }
+
             #expect(Shell.read(path) == "the last backup")
             #expect(!FileManager.default.fileExists(atPath: path + ".part"))
         }
@@ -201,6 +223,7 @@ extension ServerTests {
             func size() -> Int {
                 (try? FileManager.default.attributesOfItem(atPath: path + ".part")[.size] as? Int) ?? 0
             }
+
             for _ in 0..<100 {
                 let save = try ChildProcess(
                     [
@@ -210,11 +233,13 @@ extension ServerTests {
                 try await eventually("the part file grows") { size() > 0 || save.exitStatus != nil }
                 save.signal(SIGSTOP)
                 if (1...bytesMax).contains(size()), save.exitStatus == nil { return save }
+
                 save.signal(SIGKILL)
                 _ = await save.wait(atMost: .seconds(60))
                 for file in [path + ".part", folder.path("out")] { try? FileManager.default.removeItem(atPath: file) }
                 try Data("the last backup".utf8).write(to: URL(fileURLWithPath: path))
             }
+
             throw TestFailure("no save was stopped early enough")
         }
 
@@ -224,12 +249,14 @@ extension ServerTests {
             defer { folder.remove() }
             let saved = try await save(into: folder)
             let whole = try Data(contentsOf: URL(fileURLWithPath: saved.path))
+
             var cases: [(name: String, bytes: Data, text: String)] = []
             for offset in stride(from: 0, to: whole.count - 32, by: max(1, whole.count / 23)) {
                 var bytes = whole
                 bytes[offset] ^= 0x10
                 cases.append(("byte \(offset)", bytes, ""))
             }
+
             var digest = whole
             digest[whole.count - 1] ^= 1
             cases.append(("digest", digest, "Error: expected sha256 "))
@@ -237,10 +264,12 @@ extension ServerTests {
                 ("no digest", whole.dropLast(32), "Error: snapshot missing hash but --skip-hash-check=false\n"))
             cases.append(("cut off", whole.prefix(whole.count / 2 / 512 * 512 + 32), "is truncated at offset"))
             cases.append(("empty", Data(), "is not a snapshot\n"))
+
             let directory = folder.path("data")
             for (name, bytes, text) in cases {
                 let path = folder.path("damaged")
                 try bytes.write(to: URL(fileURLWithPath: path))
+
                 let result = try await Tool.run(["snapshot", "restore", path, "--data-dir", directory])
                 #expect(result.exitStatus == 1, "\(name)")
                 #expect(result.errors.hasPrefix("Error: "), "\(name)")
@@ -250,6 +279,7 @@ extension ServerTests {
                         "damaged", "snapshot",
                     ])
             }
+
             // The format's own checksums are sufficient without the digest.
             for bytes in [digest, Data(whole.dropLast(32))] {
                 let path = folder.path("skipped")
@@ -268,6 +298,7 @@ extension ServerTests {
             try await Tool.succeed(["snapshot", "restore", saved.path, "--data-dir", directory])
             let part = folder.path("y/restore.part")
             try FileManager.default.createDirectory(atPath: part, withIntermediateDirectories: true)
+
             let notEmpty: String =
                 "not empty or could not be read. Choose an empty directory, or stop its member and move the "
                 + "directory aside. To restore over the data of a stopped member, add --replace to `snapshot restore`"
@@ -309,6 +340,7 @@ extension ServerTests {
                     "--initial-cluster: URL scheme must be http, https, unix, or unixs: x:1"
                 ),
             ]
+
             for (arguments, status, text) in cases {
                 let result = try await Tool.run(["snapshot", "restore"] + arguments)
                 #expect(result.exitStatus == status, "\(arguments)")
@@ -328,11 +360,13 @@ extension ServerTests {
                 await client.close()
                 try await Tool.succeed(["--endpoints", "127.0.0.1:\(server.clientPort)", "snapshot", "save", path])
             }
+
             let expected = try await Shell.run(
                 [try Binaries.referenceEtcdctl(), "snapshot", "status", path, "-w", "json"],
                 environment: ["ETCDCTL_API": "3"])
             let status = try await Tool.succeed(["snapshot", "status", path, "-w", "json"])
             #expect(status == expected.output)
+
             let whole = try Data(contentsOf: URL(fileURLWithPath: path))
             let cases: [(Data, [String], String)] = [
                 (Data(count: 512) + whole.dropFirst(512), [], "expected sha256"),
@@ -344,7 +378,8 @@ extension ServerTests {
                 try bytes.write(to: URL(fileURLWithPath: path))
                 let result = try await Tool.run(
                     ["snapshot", "restore", path, "--data-dir", folder.path("data")] + flags)
-                #expect(result.exitStatus == 1 && result.errors.contains(reason), "\(result.errors)")
+                #expect(result.exitStatus == 1, "\(result.errors)")
+                #expect(result.errors.contains(reason), "\(result.errors)")
                 #expect(try FileManager.default.contentsOfDirectory(atPath: folder.root) == ["etcd"])
             }
         }
@@ -353,8 +388,10 @@ extension ServerTests {
         func asEtcdctl() async throws {
             let folder = try TestDirectory("restore")
             defer { folder.remove() }
-            let (path, link) = (folder.path("snapshot"), folder.path("etcdctl"))
+            let path = folder.path("snapshot")
+            let link = folder.path("etcdctl")
             try FileManager.default.createSymbolicLink(atPath: link, withDestinationPath: Binaries.martlet() + "ctl")
+
             let revision = try await withServer { server in
                 // These values make a tree with two levels of branches.
                 let revision = try await server.asRoot { client in
@@ -364,9 +401,11 @@ extension ServerTests {
                 #expect(try await server.etcdctl(["snapshot", "save", path], program: link).exitStatus == 0)
                 return revision
             }
+
             let theirs = try await Tool.reference("etcdutl", ["snapshot", "status", path]).split(separator: ", ")
             let ours = try await Tool.succeed(["snapshot", "status", path]).split(separator: ", ")
-            #expect(ours.prefix(2) == theirs.prefix(2) && ours.dropFirst().starts(with: ["\(revision)", "129"]))
+            #expect(ours.prefix(2) == theirs.prefix(2))
+            #expect(ours.dropFirst().starts(with: ["\(revision)", "129"]))
         }
     }
 }

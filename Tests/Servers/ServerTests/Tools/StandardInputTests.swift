@@ -3,6 +3,7 @@ import MartletTestSupport
 import Testing
 
 extension ServerTests {
+    /// `martletctl` reads values and passwords from a pipe.
     @Suite("the tool's standard input") struct StandardInputTests {
         /// Runs a shell script in which `ctl` is the tool, connected to `server`.
         private func run(_ script: String, at server: TestServer) async throws -> Shell.Result {
@@ -22,7 +23,8 @@ extension ServerTests {
                 let result = try await run(script, at: server)
 
                 #expect(result.output == "OK\nkey\nonetwo\n")
-                #expect(result.exitStatus == 128 && result.errors.contains("cannot read standard input"))
+                #expect(result.exitStatus == 128)
+                #expect(result.errors.contains("cannot read standard input"))
             }
         }
 
@@ -37,10 +39,12 @@ extension ServerTests {
                     printf 'third\nrest' | (ctl --user root put key value; cat)
                     """#
                 let result = try await run(script, at: server)
-                #expect(result.output.hasSuffix("OK\nrest") && !result.errors.contains("Warning"), "\(result)")
+                #expect(result.output.hasSuffix("OK\nrest"), "\(result)")
+                #expect(!result.errors.contains("Warning"), "\(result)")
 
                 let empty = try await run("ctl --user root:third user add ann --interactive=false", at: server)
-                #expect(empty.exitStatus == 0 && empty.errors.contains("the password is empty"))
+                #expect(empty.exitStatus == 0)
+                #expect(empty.errors.contains("the password is empty"))
             }
         }
     }

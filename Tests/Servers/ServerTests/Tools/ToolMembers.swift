@@ -48,6 +48,7 @@ final class PlannedMembers: Sendable {
         let ports = try (0..<count).map { _ in (client: try FreePorts.next(), peer: try FreePorts.next()) }
         let cluster = ports.enumerated().map { "m\($0 + 1)=http://127.0.0.1:\($1.peer)" }.joined(separator: ",")
         self.cluster = cluster
+
         servers = try ports.enumerated().map { [folder] number, ports in
             let client = "http://127.0.0.1:\(ports.client)"
             let peer = "http://127.0.0.1:\(ports.peer)"
@@ -82,7 +83,7 @@ final class PlannedMembers: Sendable {
     }
 }
 
-/// Runs `body` with planned members, and ends them afterwards.
+/// Runs `body` with planned members, and kills them afterwards.
 func withPlanned<T: Sendable>(
     _ kind: TestServer.Kind = .martlet, count: Int, isolation: isolated (any Actor)? = #isolation,
     _ body: (PlannedMembers) async throws -> T

@@ -69,21 +69,25 @@ private struct Shop {
 }
 
 extension ServerTests {
+    /// Deleted and changed objects come back from the history, from snapshots and from backups.
     @Suite("undelete and revert") struct UndeleteTests {
         @Test("a namespace comes back from the history and from snapshots", arguments: TestServer.Kind.allCases)
         func historyAndSnapshots(_ kind: TestServer.Kind) async throws {
             try await withServer(kind) { server in
                 let shop = try Shop(server)
                 let whole = try await shop.fill()
-                let (before, after) = (server.folder.path("before"), server.folder.path("after"))
+                let before = server.folder.path("before")
+                let after = server.folder.path("after")
                 try await shop.run("snapshot save", before)
                 try await shop.client.compact(try await shop.revision())
                 let began = try await shop.deleteNamespace()
                 try await shop.run("snapshot save", after)
                 let deleted = try await shop.revision()
+
                 let plan = try await shop.run("undelete -n shop")
                 #expect(plan.contains("began at 2026-01-31T12:00:00Z, with revision \(began)."), "\(plan)")
                 #expect(try await shop.revision() == deleted)
+
                 try await shop.run("undelete -n shop --yes")
                 #expect(try await shop.state() == whole)
                 #expect(try await shop.revision() == deleted + 1)
@@ -108,13 +112,16 @@ extension ServerTests {
                 "--backup-to", place, "--backup-changes-interval=100ms", "--backup-interval=1s", "--backup-keep=1000",
                 "--backup-recipient", keys.recipient,
             ]
+
             try await withServer(.martlet, flags) { server in
                 let shop = try Shop(server)
                 try await eventually("the first snapshot is saved") {
                     backupChains(in: place).last?.spans.isEmpty == false
                 }
+
                 var expected = try await shop.fill()
                 let began = try await shop.deleteNamespace()
+
                 let count = backupChains(in: place).flatMap(\.snapshots).count
                 try await eventually("more snapshots are saved") {
                     try await shop.client.compact(try await shop.client.put("/registry/later", "kept"))
@@ -122,10 +129,12 @@ extension ServerTests {
                 }
                 expected["/registry/later"] = Data("kept".utf8)
                 try await waitForBackup(of: try await shop.revision(), in: place)
+
                 #expect(try await shop.run("undelete -n shop --from", place, status: 1).contains("--identity"))
                 let source = "--from=\(place) --identity=\(keys.file)"
                 let text = try await shop.run("undelete -n shop --yes \(source)")
-                #expect(text.contains("with revision \(began).") && !text.contains("2026-01-31T12"), "\(text)")
+                #expect(text.contains("with revision \(began)."), "\(text)")
+                #expect(!text.contains("2026-01-31T12"), "\(text)")
                 #expect(try await shop.state() == expected)
 
                 try await waitForBackup(of: try await shop.revision(), in: place)
@@ -153,6 +162,7 @@ extension ServerTests {
                     try await shop.client.compact(try await shop.client.put("hour", "\(hour)"))
                     try await shop.run("snapshot save", "\(place)/20260131T0\(hour)0000Z.snapshot")
                 }
+
                 _ = try await shop.fill()
                 try await save(1)
                 try await shop.put("configmaps/shop/settings", text: "newer")
@@ -160,9 +170,12 @@ extension ServerTests {
                 let whole = try await shop.state()
                 try await shop.deleteNamespace()
                 try await save(3)
+
                 let text = try await shop.run("undelete -n shop --yes --from", place)
-                #expect(text.contains("of 2026-01-31T02:00:00Z") && text.contains("lacks the changes"), "\(text)")
+                #expect(text.contains("of 2026-01-31T02:00:00Z"), "\(text)")
+                #expect(text.contains("lacks the changes"), "\(text)")
                 #expect(try await shop.state() == whole)
+
                 try FileHandle(forWritingAtPath: place + "/20260131T020000Z.snapshot")?.truncate(atOffset: 200)
                 #expect(try await shop.run("undelete -n shop --from", place, status: 1).contains("20260131T020000Z"))
             }
@@ -179,13 +192,17 @@ extension ServerTests {
                     #expect(said.contains(text), "\(said)")
                     #expect(try await shop.revision() == revision)
                 }
+
                 try await shop.terminate("namespaces/shop")
                 try await refused("undelete -n shop", "still terminating")
+
                 try await shop.deleteNamespace()
                 try await refused("undelete deploy web -n shop --max-txn-ops=3", "martletctl undelete --namespace shop")
                 try await refused(
                     "undelete --prefix /registry/secrets/ --max-txn-ops=3", "none of the missing keys can come back")
                 try await refused("undelete -n shop", "--max-txn-ops")
+
+                // The store now looks like that of another cluster, with another encryption key.
                 try await shop.client.put("/registry/secrets/kube-system/token", "k8s:enc:aescbc:v1:two:\u{1}")
                 try await shop.put("namespaces/kube-system", uid: "another")
                 whole.merge(try await shop.state()) { _, new in new }
@@ -193,8 +210,10 @@ extension ServerTests {
                 try await refused(line, "--allow-other-cluster")
                 try await refused(
                     line + " --allow-other-cluster", "secrets shop/token is encrypted (provider aescbc, key one)")
+
                 try await shop.run(line + " --allow-other-cluster --allow-unreadable --yes")
                 #expect(try await shop.state() == whole)
+
                 for arguments in ["", "--prefix=", "-n shop --prefix=/a", "-n shop --from=", "-n shop --to-time=1h"] {
                     try await shop.run("undelete --yes " + arguments, status: 128)
                 }
@@ -210,11 +229,15 @@ extension ServerTests {
                 try await shop.client.put("/app/lock", Data(), lease: try await shop.client.leaseGrant(grant).id)
                 try await shop.client.put("/app/a", "1")
                 try await shop.run("del --prefix /app/")
+
                 let snapshot = server.folder.path("snapshot")
                 for line in [
                     "snapshot save \(snapshot)", "user add root:pw", "user add app:pw", "role add app",
                     "user grant-role app app", "role grant-permission app --prefix readwrite /app/", "auth enable",
-                ] { try await shop.run(line) }
+                ] {
+                    try await shop.run(line)
+                }
+
                 let line = "undelete --prefix /app/ --user app:pw --yes"
                 #expect(try await shop.run(line, status: 1).contains("allowed to read all keys"))
                 #expect(try await shop.run(line, "--from", snapshot).contains("Keys with a lease"))
@@ -228,11 +251,14 @@ extension ServerTests {
                 let shop = try Shop(server)
                 let whole = try await shop.fill()
                 let line = "revert configmap/settings -n shop --to-revision=\(try await shop.revision())"
+
                 let first = try await shop.put("configmaps/shop/settings", text: "first")
                 #expect(try await shop.run(line).contains("Add --yes --if-revision \(first) "))
+
                 let second = try await shop.put("configmaps/shop/settings", text: "second")
                 #expect(
                     try await shop.run(line + " --yes --if-revision \(first)", status: 1).contains("after the plan"))
+
                 for _ in 0..<2 { try await shop.run(line + " --yes --if-revision \(second)") }
                 #expect(try await shop.state() == whole)
                 #expect(try await shop.revision() == second + 1)

@@ -3,6 +3,7 @@ import Testing
 @testable import RemoteStore
 
 extension ResourceStoreTests {
+    /// `apply` with pruning deletes the objects that its input has dropped, and no others.
     @Suite("pruning") struct Pruning {
         private static func options(_ selector: String = "set=a", in namespace: String? = nil) throws -> ApplyOptions {
             ApplyOptions(namespace: namespace, prune: PruneOptions(selector: try LabelSelector(selector)))
@@ -18,10 +19,12 @@ extension ResourceStoreTests {
                 let role = Sample.object("rbac.authorization.k8s.io/v1", "ClusterRole", "r")
                 try await store.apply([kept, Sample.map("gone"), large, other, role, Sample.ox("a")])
                 try await store.objects(Resource(name: "configmaps")).create(Sample.map("by-hand", in: "default"))
+
                 // A controller has copied the labels and annotations of its owner.
                 var copy = Sample.object("v1", "Secret", "copy", in: "default")
                 copy.annotations = [LastApplied.annotation: String(decoding: kept.fields.bytes, as: UTF8.self)]
                 try await store.objects(Resource(name: "secrets")).create(copy)
+
                 let nested = ObjectStore(client: store.storage.client, prefix: "/registry/nested")
                 try await nested.apply([Sample.map("theirs"), role])
 
@@ -31,6 +34,7 @@ extension ResourceStoreTests {
                 let input = [kept, Sample.map("new")]
                 let diff = try await store.diff(Manifests(objects: input), options: options)
                 #expect(diff.text.contains("+++ /dev/null configmap/gone (pruned)\n@@ -1,"))
+
                 options.isDryRun = true
                 let expected = [
                     "configmap/new created", "clusterrole.rbac.authorization.k8s.io/r pruned", "configmap/gone pruned",
@@ -38,10 +42,12 @@ extension ResourceStoreTests {
                 ]
                 #expect(try await store.apply(input, options).lines == expected)
                 #expect(try await store.currentResourceVersion() == before)
+
                 options.isDryRun = false
                 let report = try await store.apply(input, options)
-                #expect(
-                    report.lines == expected && report.warnings == [] && diff.changes.map(\.description) == expected)
+                #expect(report.lines == expected)
+                #expect(report.warnings == [])
+                #expect(diff.changes.map(\.description) == expected)
                 #expect(try await store.currentResourceVersion().rawValue == before.rawValue + (isAtomic ? 1 : 5))
                 #expect(try await store.keys().count == 7)
             }
@@ -53,10 +59,13 @@ extension ResourceStoreTests {
                 try await store.apply([
                     Sample.map("a", in: "x"), Sample.map("b", in: "y"), Sample.object("v1", "Namespace", "z"),
                 ])
+
                 #expect(try await store.refusal([kept], Self.options(" ")).contains("empty selector"))
                 #expect(try await store.refusal([], Self.options()).contains("there is no object"))
+
                 let report = try await store.apply([kept], Self.options(in: "x"))
                 #expect(report.lines == ["configmap/kept created", "configmap/a pruned"])
+
                 #expect(try await store.apply([kept], Self.options("set=c")).warnings.joined().contains("no object of"))
             }
         }
@@ -126,8 +135,8 @@ extension ResourceStoreTests {
 
                 var options = try Self.options()
                 let report = try await store.apply(blog, options)
-                #expect(
-                    report.lines == ["configmap/blog created"] && report.warnings.joined().contains("prune.isForced"))
+                #expect(report.lines == ["configmap/blog created"])
+                #expect(report.warnings.joined().contains("prune.isForced"))
 
                 options.prune?.isForced = true
                 #expect(try await store.apply(blog, options).lines == ["configmap/kept pruned"])
@@ -141,12 +150,15 @@ extension ResourceStoreTests {
                 try await store.apply(namespaces + [Sample.definition(), Sample.ox("a", in: "emptied")])
                 _ = try await store.storage.put(
                     "/registry/secrets/foreign/s", Array("k8s:enc:a:v1:k:".utf8), expected: 0)
+
                 var options = try Self.options()
                 options.isAtomic = isAtomic
+
                 let first = try await store.apply([Sample.ox("b", in: "filled")], options)
                 #expect(first.lines == ["ox.farm.io/b created", "ox.farm.io/a pruned", "namespace/emptied pruned"])
                 #expect(first.warnings.count { $0.contains("still has objects") } == 3)
                 #expect(first.warnings.joined().contains("encrypted objects cannot be read"))
+
                 try await store.apply([kept], options)
                 #expect(
                     try await store.keys() == ["configmaps/default/kept", "namespaces/foreign", "secrets/foreign/s"])
@@ -158,13 +170,19 @@ extension ResourceStoreTests {
             try await withStore(.memory) { store in
                 try await store.apply([Sample.map("held")])
                 try await store.edit("configmaps/default/held") { $0["metadata"]?["finalizers"] = ["a.io/hold"] }
+
                 var options = try Self.options()
                 #expect(try await store.refusal([kept], options).contains("held has finalizers (a.io/hold)"))
+
                 let diff = try await store.diff(Manifests(objects: [kept]), options: options)
-                #expect(diff.changes.last?.action == .pruned && diff.warnings.joined().contains("has finalizers"))
+                #expect(diff.changes.last?.action == .pruned)
+                #expect(diff.warnings.joined().contains("has finalizers"))
+
                 options.prune?.ignoresFinalizers = true
+                // This key shows that an API server uses the store.
                 _ = try await store.storage.put("/registry/masterleases/a", [1], expected: 0)
                 #expect(try await store.refusal([kept], options).contains("bypassesAPIServer"))
+
                 options.bypassesAPIServer = true
                 #expect(try await store.apply([kept], options).lines.last == "configmap/held pruned")
             }
@@ -176,8 +194,10 @@ extension ResourceStoreTests {
                 let namespace = Sample.object("v1", "Namespace", "x")
                 try await store.apply([Sample.map("adopted", in: "x"), Sample.map("touched"), namespace])
                 var plan = try await ApplyPlan(Manifests(objects: [kept]), store: store, options: Self.options())
+
                 try await store.edit("configmaps/x/adopted") { $0.labels = ["set": "b"] }
                 try await store.edit("configmaps/default/touched") { $0["data"] = ["k": "v"] }
+
                 #expect(try await !plan.writeAtomically())
                 try await plan.write { _ in }
                 #expect(try await store.keys() == ["configmaps/default/kept", "configmaps/x/adopted", "namespaces/x"])
@@ -191,6 +211,7 @@ extension ResourceStoreTests {
                 let input = try Manifests(objects: [Sample.map("a", ["k": "2"])])
                 var plan = try await ApplyPlan(input, store: store, options: Self.options())
                 try await store.edit("configmaps/default/a") { $0["data"] = ["k": "3"] }
+
                 await #expect(throws: ManifestError.self) { try await plan.write { _ in } }
                 #expect(try await store.keys().count == 2)
             }

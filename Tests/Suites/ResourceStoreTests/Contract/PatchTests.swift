@@ -22,6 +22,7 @@ private struct Pod: ResourceObject {
 }
 
 extension ResourceStoreTests {
+    /// `patch` changes an object through a type that declares only some of its fields.
     @Suite("patch") struct Patch {
         @Test("undeclared fields stay, also in the elements of a list")
         func undeclaredFields() async throws {
@@ -38,6 +39,7 @@ extension ResourceStoreTests {
                     pod.spec.containers.removeFirst()
                     pod.spec.containers[0].image = "b:2"
                 }
+
                 let expected: JSONValue = [
                     "hostNetwork": true, "containers": [["name": "b", "image": "b:2", "args": ["x"]]],
                 ]

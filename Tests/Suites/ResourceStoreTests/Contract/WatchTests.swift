@@ -37,22 +37,28 @@ extension ResourceStoreTests {
                 let widgets = store.widgets
                 try await widgets.create(Widget("before"))
                 let list = try await widgets.list()
+
                 let a = try await widgets.create(Widget("a", size: 1))
                 try await widgets.guaranteedUpdate("a", namespace: "default") { $0.size = 2 }
                 try await widgets.create(Widget("b", namespace: "other", size: 3))
                 let gone = try await widgets.delete("a", namespace: "default")
                 try await widgets.create(Widget("a", size: 4))
+
                 // The name of this other resource begins with the watched one's name.
                 try await store.objects(Resource(group: "example.com", name: "widgetsets")).create(
                     Unstructured(apiVersion: "example.com/v1", kind: "WidgetSet", name: "s", namespace: "default"))
 
                 let all = try await take(5, of: widgets.watch(from: list.resourceVersion))
                 #expect(all.map(Self.short) == ["+a 1", "~a 2", "+b 3", "-a 2", "+a 4"])
-                #expect(all[0].object == a && all[3].object == gone)
+                #expect(all[0].object == a)
+                #expect(all[3].object == gone)
+
                 let versions = all.compactMap { $0.object?.metadata.resourceVersion?.rawValue }
                 #expect(versions == (1...5).map { list.resourceVersion.rawValue + $0 })
+
                 let other = try await take(1, of: widgets.watch(namespace: "other", from: list.resourceVersion))
                 #expect(other.map(Self.short) == ["+b 3"])
+
                 let one = try await take(
                     4, of: widgets.watch(namespace: "default", name: "a", from: list.resourceVersion))
                 #expect(one.map(Self.short) == ["+a 1", "~a 2", "-a 2", "+a 4"])
@@ -63,6 +69,7 @@ extension ResourceStoreTests {
         func initial(_ backing: Backing) async throws {
             try await withStore(backing) { store in
                 let version = try await store.fill(3)
+
                 var events: [WatchEvent<Widget>] = []
                 for try await event in store.widgets.watch() {
                     events.append(event)
@@ -72,11 +79,14 @@ extension ResourceStoreTests {
                     }
                     if events.count == 6 { break }
                 }
+
                 #expect(events.map(Self.short) == ["+w000 0", "+w001 1", "+w002 2", "=", "-w001 1", "+x 9"])
                 guard case .bookmark(let bookmark) = events[3] else { return }
                 #expect(bookmark == version)
+
                 let one = try await take(2, of: store.widgets.watch(namespace: "default", name: "w002"))
                 #expect(one.map(Self.short) == ["+w002 2", "="])
+
                 let none = try await take(1, of: store.widgets.watch(namespace: "default", name: "none"))
                 #expect(none.map(Self.short) == ["="])
             }
@@ -91,7 +101,9 @@ extension ResourceStoreTests {
                     }
                     try await group.waitForAll()
                 }
+
                 let events = try await take(1201, of: store.widgets.watch())
+
                 #expect(events.prefix(1200).allSatisfy { if case .added = $0 { true } else { false } })
                 #expect(Set(events.compactMap(\.object?.metadata.uid)).count == 1200)
                 guard case .bookmark? = events.last else { throw TestFailure("no bookmark ends the list") }
@@ -107,6 +119,7 @@ extension ResourceStoreTests {
                         _ = try? await store.widgets.guaranteedUpdate("w000", namespace: "default") { $0.size += 1 }
                     }
                 }
+
                 var newest = start
                 var bookmarks = 0
                 for try await event in store.widgets.watch(from: start, bookmarkInterval: .milliseconds(20)) {
@@ -114,6 +127,7 @@ extension ResourceStoreTests {
                         #expect(version >= newest)
                         newest = version
                         bookmarks += 1
+
                         // Writes to other resources are visible to this watch only as bookmarks.
                         if bookmarks == 5 {
                             writer.cancel()
@@ -123,13 +137,15 @@ extension ResourceStoreTests {
                         }
                         if try await store.currentResourceVersion() == version, bookmarks > 5 { break }
                     } else if let version = event.object?.metadata.resourceVersion {
-                        // etcd 3.5.1 answers a request for progress at once, ahead of events that it has yet to send.
+                        // etcd 3.5.1 responds to a request for progress at once, ahead of events that it has yet to
+                        // send.
                         if backing != .etcd {
                             #expect(version > newest, "a change came after the bookmark that covers it")
                         }
                         newest = version
                     }
                 }
+
                 #expect(bookmarks > 5)
             }
         }
@@ -139,12 +155,15 @@ extension ResourceStoreTests {
             try await withStore(backing) { store in
                 let version = try await store.fill(10)
                 try await store.compact(version)
+
                 let error = await storeError { _ = try await take(1, of: store.widgets.watch(from: 2)) }
                 #expect(error?.code == .expired)
+
                 // The compacted version itself can still be watched, and a finished iterator stays finished.
                 let task = Task { try await take(1, of: store.widgets.watch(from: version)) }
                 try await store.widgets.create(Widget("x"))
                 #expect(try await task.value.count == 1)
+
                 var iterator = store.widgets.watch(from: 2).makeAsyncIterator()
                 await #expect(throws: ObjectStoreError.self) { _ = try await iterator.next() }
                 #expect(try await iterator.next() == nil)
@@ -157,13 +176,16 @@ extension ResourceStoreTests {
                 let start = try await store.fill(2)
                 let opaque = store.objects(Widget.resource, codec: OpaqueCodec())
                 try await opaque.create(OpaqueObject(name: "p", namespace: "default", bytes: Array("]".utf8)))
+
                 var seen = 0
                 let error = await storeError {
                     for try await _ in store.widgets.watch(from: ResourceVersion(rawValue: start.rawValue - 1)) {
                         seen += 1
                     }
                 }
-                #expect(seen == 1 && error?.code == .undecodable)
+                #expect(seen == 1)
+                #expect(error?.code == .undecodable)
+
                 var all: [[UInt8]] = []
                 for try await event in opaque.watch(from: start) {
                     all.append(event.object?.bytes ?? [])
@@ -186,9 +208,11 @@ extension ResourceStoreTests {
                     }
                     return count
                 }
+
                 try await store.widgets.create(Widget("x"))
                 for await _ in seen {}
                 task.cancel()
+
                 #expect(try await task.value == 1)
             }
         }
@@ -202,6 +226,7 @@ extension ResourceStoreTests {
                         try await store.widgets.guaranteedUpdate("w", namespace: "default") { $0.size += 1 }
                     }
                 }
+
                 var sizes: [Int] = []
                 for try await event in store.widgets.watch(from: start) {
                     guard let widget = event.object else { continue }
@@ -210,6 +235,7 @@ extension ResourceStoreTests {
                     if sizes.count == 1500 { break }
                 }
                 try await writes.value
+
                 #expect(sizes == Array(1...1500))
             }
         }

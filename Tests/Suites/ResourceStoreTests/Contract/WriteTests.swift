@@ -15,18 +15,23 @@ extension ResourceStoreTests {
             try await withStore(backing) { store in
                 let widgets = store.widgets
                 let before = try await store.currentResourceVersion()
+
                 let created = try await widgets.create(Widget("a", size: 3))
                 #expect(created.size == 3)
                 #expect(created.metadata.resourceVersion?.rawValue == before.rawValue + 1)
-                #expect(created.metadata.uid?.count == 36 && created.metadata.generation == 1)
+                #expect(created.metadata.uid?.count == 36)
+                #expect(created.metadata.generation == 1)
                 #expect(created.metadata.creationTimestamp?.hasSuffix("Z") == true)
                 #expect(try await widgets.get("a", namespace: "default") == created)
 
                 let again = await storeError { try await widgets.create(Widget("a")) }
-                #expect(again?.code == .alreadyExists && again?.key == "/registry/example.com/widgets/default/a")
+                #expect(again?.code == .alreadyExists)
+                #expect(again?.key == "/registry/example.com/widgets/default/a")
                 #expect(try await store.currentResourceVersion() == created.metadata.resourceVersion)
+
                 let copy = await storeError { try await widgets.create(created) }
                 #expect(copy?.code == .invalid, "an object that was read cannot be created")
+
                 // The same name can be used in another namespace.
                 try await widgets.create(Widget("a", namespace: "other"))
             }
@@ -39,8 +44,10 @@ extension ResourceStoreTests {
                 #expect(
                     await storeError { try await store.widgets.create(Widget("x", namespace: name)) }?.code == .invalid)
                 #expect(await storeError { _ = try await store.widgets.get("x") }?.code == .invalid, "no namespace")
+
                 let nodes = store.objects(Resource(name: "nodes"))
                 #expect(await storeError { _ = try await nodes.get("x", namespace: "default") }?.code == .invalid)
+
                 let version = try await store.currentResourceVersion()
                 #expect(version == 1, "nothing was written")
             }
@@ -51,6 +58,7 @@ extension ResourceStoreTests {
             try await withStore(backing) { store in
                 let widgets = store.widgets
                 let start = try await widgets.create(Widget("counter"))
+
                 try await withThrowingTaskGroup(of: Void.self) { group in
                     for _ in 0..<8 {
                         group.addTask {
@@ -61,6 +69,7 @@ extension ResourceStoreTests {
                     }
                     try await group.waitForAll()
                 }
+
                 let end = try await widgets.get("counter", namespace: "default")
                 #expect(end.size == 200)
                 #expect(
@@ -73,7 +82,9 @@ extension ResourceStoreTests {
         func unchanged(_ backing: Backing) async throws {
             try await withStore(backing) { store in
                 let created = try await store.widgets.create(Widget("a", size: 1))
+
                 let same = try await store.widgets.guaranteedUpdate("a", namespace: "default") { $0.size = 1 }
+
                 #expect(same == created)
                 #expect(try await store.currentResourceVersion() == created.metadata.resourceVersion)
             }
@@ -83,6 +94,7 @@ extension ResourceStoreTests {
         func identity(_ backing: Backing) async throws {
             try await withStore(backing) { store in
                 let created = try await store.widgets.create(Widget("a")).metadata
+
                 // The program creates a new value, or copies it from another object.
                 let made = try await store.widgets.createOrUpdate("a", namespace: "default") { _ in
                     var widget = Widget("a", size: 1)
@@ -90,9 +102,11 @@ extension ResourceStoreTests {
                     widget.metadata.creationTimestamp = "1970-01-01T00:00:00Z"
                     return widget
                 }
-                #expect(made.size == 1 && made.metadata.uid == created.uid)
+                #expect(made.size == 1)
+                #expect(made.metadata.uid == created.uid)
                 #expect(made.metadata.creationTimestamp == created.creationTimestamp)
                 #expect(made.metadata.generation == 1)
+
                 // An empty version means no version. Other clients write objects in this form.
                 let bytes =
                     Array(
@@ -109,6 +123,7 @@ extension ResourceStoreTests {
             try await withStore(backing) { store in
                 let widgets = store.widgets
                 let first = try await widgets.create(Widget("a"))
+
                 let second = try await widgets.guaranteedUpdate(
                     "a", namespace: "default",
                     preconditions: Preconditions(
@@ -124,20 +139,24 @@ extension ResourceStoreTests {
                 }
                 #expect(stale?.code == .conflict)
                 #expect(stale?.currentResourceVersion == second.metadata.resourceVersion)
+
                 let other = await storeError {
                     try await widgets.guaranteedUpdate(
                         "a", namespace: "default", preconditions: Preconditions(uid: "another")
                     ) { $0.size = 8 }
                 }
                 #expect(other?.code == .conflict)
+
                 let missing = await storeError {
                     try await widgets.guaranteedUpdate("b", namespace: "default") { $0.size = 8 }
                 }
                 #expect(missing?.code == .notFound)
+
                 let renamed = await storeError {
                     try await widgets.guaranteedUpdate("a", namespace: "default") { $0.metadata.name = "b" }
                 }
                 #expect(renamed?.code == .invalid)
+
                 await #expect(throws: TestFailure.self) {
                     try await widgets.guaranteedUpdate("a", namespace: "default") { _ in throw TestFailure("no") }
                 }
@@ -153,14 +172,19 @@ extension ResourceStoreTests {
                 var yours = mine
                 mine.size = 1
                 yours.size = 2
+
                 mine = try await widgets.update(mine)
-                let (stale, current) = (yours, mine)
+                let stale = yours
+                let current = mine
                 let conflict = await storeError { try await widgets.update(stale) }
                 #expect(conflict?.code == .conflict)
                 #expect(conflict?.currentResourceVersion == current.metadata.resourceVersion)
+
                 // Without a version the update replaces any state of the object, and keeps its uid.
                 let forced = try await widgets.update(Widget("a", size: 9))
-                #expect(forced.size == 9 && forced.metadata.uid == current.metadata.uid)
+                #expect(forced.size == 9)
+                #expect(forced.metadata.uid == current.metadata.uid)
+
                 #expect(await storeError { try await widgets.update(Widget("b")) }?.code == .notFound)
             }
         }
@@ -177,6 +201,7 @@ extension ResourceStoreTests {
                     }
                     #expect(stored.size == round)
                 }
+
                 let missing = await storeError {
                     try await store.widgets.createOrUpdate(
                         "b", namespace: "default", preconditions: Preconditions(uid: "x")
@@ -191,6 +216,7 @@ extension ResourceStoreTests {
             try await withStore(backing) { store in
                 let widgets = store.widgets
                 let created = try await widgets.create(Widget("a", size: 5))
+
                 for preconditions in [
                     Preconditions(uid: "another"), Preconditions(resourceVersion: 1),
                 ] {
@@ -199,15 +225,19 @@ extension ResourceStoreTests {
                     }
                     #expect(error?.code == .conflict)
                 }
+
                 await #expect(throws: TestFailure.self) {
                     try await widgets.delete("a", namespace: "default") { _ in throw TestFailure("keep it") }
                 }
+
                 let deleted = try await widgets.delete(
                     "a", namespace: "default", preconditions: Preconditions(uid: created.metadata.uid))
-                #expect(deleted.size == 5 && deleted.metadata.uid == created.metadata.uid)
+                #expect(deleted.size == 5)
+                #expect(deleted.metadata.uid == created.metadata.uid)
                 #expect(try await store.currentResourceVersion() == deleted.metadata.resourceVersion)
                 #expect(await storeError { try await widgets.delete("a", namespace: "default") }?.code == .notFound)
                 #expect(await storeError { _ = try await widgets.get("a", namespace: "default") }?.code == .notFound)
+
                 // A new object with the same name has another uid.
                 let again = try await widgets.create(Widget("a"))
                 #expect(again.metadata.uid != created.metadata.uid)
@@ -224,6 +254,7 @@ extension ResourceStoreTests {
             try await withStore(backing) { store in
                 let widgets = store.widgets
                 try await widgets.create(Widget("a"))
+
                 let (running, onRunning) = AsyncStream<Void>.makeStream()
                 let changes = Task {
                     defer { onRunning.finish() }
@@ -234,10 +265,14 @@ extension ResourceStoreTests {
                             count += 1
                             if count == 10 { onRunning.finish() }
                         }
-                    } catch let error as ObjectStoreError where error.code == .notFound { return count }
+                    } catch let error as ObjectStoreError where error.code == .notFound {
+                        return count
+                    }
                 }
+
                 for await _ in running {}
                 let last = try await widgets.delete("a", namespace: "default")
+
                 #expect(last.size >= 10)
                 #expect(try await changes.value == last.size, "every change that was acknowledged is in the last state")
             }
@@ -257,7 +292,8 @@ extension ResourceStoreTests {
         func timeToLive(_ backing: Backing) async throws {
             try await withStore(backing) { store in
                 let widgets = store.widgets
-                // After an update without a time to live, the object stays when its old lease ends.
+
+                // After an update without a time to live, the object stays when its old lease is revoked.
                 let keeps = try await widgets.create(Widget("keeps"), timeToLive: .seconds(3600))
                 try await widgets.guaranteedUpdate("keeps", namespace: "default") { $0.size = 1 }
                 for id in try await store.storage.client.leaseLeases().leases.map(\.id) {
@@ -265,6 +301,7 @@ extension ResourceStoreTests {
                     request.id = id
                     _ = try await store.storage.client.leaseRevoke(request)
                 }
+
                 try await widgets.create(Widget("goes"), timeToLive: .seconds(1))
                 var events: [String] = []
                 for try await event in widgets.watch(from: keeps.metadata.resourceVersion) {
@@ -274,12 +311,14 @@ extension ResourceStoreTests {
                 }
                 #expect(events == ["goes"])
                 #expect(try await widgets.get("keeps", namespace: "default").size == 1)
+
                 // Setting a time to live restarts the countdown, even if the object does not change.
                 let short = try await widgets.create(Widget("renewed"), timeToLive: .seconds(1800))
                 let renewed = try await widgets.guaranteedUpdate(
                     "renewed", namespace: "default", timeToLive: .seconds(3600)
                 ) { _ in }
                 #expect(renewed.metadata.resourceVersion ?? 0 > short.metadata.resourceVersion ?? 0)
+
                 // Without a time to live, an unchanged object is not written, and so keeps its lease.
                 #expect(try await widgets.guaranteedUpdate("renewed", namespace: "default") { _ in } == renewed)
                 #expect(await storeError { try await widgets.create(Widget("x"), timeToLive: .zero) }?.code == .invalid)
@@ -292,18 +331,21 @@ extension ResourceStoreTests {
                 try await store.widgets.create(Widget("a"), timeToLive: .seconds(3600))
                 let known = try await store.storage.client.leaseLeases().leases.map(\.id)
                 #expect(known.count == 1)
+
                 for id in known {
                     var request = Etcdserverpb_LeaseRevokeRequest()
                     request.id = id
                     _ = try await store.storage.client.leaseRevoke(request)
                 }
                 #expect(try await store.widgets.count() == 0)
+
                 try await store.widgets.create(Widget("b"), timeToLive: .seconds(3600))
                 try await store.widgets.guaranteedUpdate("b", namespace: "default", timeToLive: .seconds(3600)) {
                     $0.size = 1
                 }
                 let now = try await store.storage.client.leaseLeases().leases.map(\.id)
-                #expect(now.count == 1 && now != known)
+                #expect(now.count == 1)
+                #expect(now != known)
             }
         }
     }

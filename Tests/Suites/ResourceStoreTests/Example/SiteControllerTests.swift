@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletTestSupport
 import ResourceStore
 import Testing
@@ -10,16 +11,20 @@ extension ResourceStoreTests {
         func controller(_ backing: Backing) async throws {
             try await withStore(backing) { store in
                 let controller = SiteController(store: store)
-                let (sites, pages) = (controller.sites, controller.pages)
+                let sites = controller.sites
+                let pages = controller.pages
                 func site(_ name: String, _ title: String) -> Site {
                     Site(metadata: ObjectMetadata(name: name, namespace: "web"), spec: .init(title: title))
                 }
+
                 try await sites.create(site("old", "Here before"))
                 let running = Task { try await controller.run() }
+
                 try await sites.create(site("home", "Welcome"))
                 try await sites.guaranteedUpdate("home", namespace: "web") { $0.spec.title = "Hello" }
                 try await sites.create(site("gone", "Soon away"))
                 try await sites.delete("gone", namespace: "web")
+
                 let deadline = ContinuousClock.now + .seconds(60)
                 var state: [String] = []
                 // The controller writes the status of a site after its page.
@@ -29,9 +34,11 @@ extension ResourceStoreTests {
                     state = try await pages.list().items.map { "\($0.metadata.name) \($0.html)" }
                     state += try await sites.list().items.compactMap(\.status?.page)
                 }
+
                 running.cancel()
                 // If the task is cancelled during a request, it ends with an error.
                 _ = await running.result
+
                 let home = try await sites.get("home", namespace: "web")
                 #expect(home.status == Site.Status(page: "home"))
                 let page = try await pages.get("home", namespace: "web")
@@ -42,24 +49,25 @@ extension ResourceStoreTests {
         @Test(
             "the documentation has the same code",
             arguments: [
-                ("ResourceStore", "Controller", "SiteController", 40),
-                ("ResourceStore", "UseTheLibrary", "../../Programs/ManualExamples/Snippets", 13),
-                ("ResourceStore", "ApplyManifests", "../../Programs/ManualExamples/Deploy", 13),
-                ("EmbeddedStore", "Documentation", "../../Programs/ManualExamples/Snippets", 2),
+                ("ResourceStore", "Controller", "Suites/ResourceStoreTests/Example/SiteController", 40),
+                ("ResourceStore", "UseTheLibrary", "Support/Programs/ManualExamples/Snippets", 13),
+                ("ResourceStore", "ApplyManifests", "Support/Programs/ManualExamples/Deploy", 13),
+                ("EmbeddedStore", "Documentation", "Support/Programs/ManualExamples/Snippets", 2),
             ])
         func documentation(_ library: String, _ article: String, _ file: String, _ linesMin: Int) throws {
-            let here = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             func lines(_ path: String) throws -> [String] {
-                try String(contentsOf: here.appending(path: path), encoding: .utf8)
+                try Repository.text(of: path)
                     .split(separator: "\n", omittingEmptySubsequences: false)
                     .map { $0.trimmingCharacters(in: .whitespaces) }
             }
-            let source = Set(try lines("\(file).swift"))
+
+            let source = Set(try lines("Tests/\(file).swift"))
             var isCode = false
             // The declaration of a package is not part of the compared code.
             var isPackage = false
             var count = 0
-            for line in try lines("../../../Sources/Libraries/\(library)/Documentation.docc/\(article).md") {
+
+            for line in try lines("Sources/Libraries/\(library)/Documentation.docc/\(article).md") {
                 if line.hasPrefix("```") {
                     isCode.toggle()
                     isPackage = false
@@ -70,6 +78,7 @@ extension ResourceStoreTests {
                     #expect(source.contains(line), "not in the source: \(line)")
                 }
             }
+
             #expect(count >= linesMin)
         }
     }

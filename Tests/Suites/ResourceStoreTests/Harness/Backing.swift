@@ -10,7 +10,7 @@ enum Backing: String, CaseIterable, Sendable, CustomTestStringConvertible {
     case memory
     /// In this process, on disk.
     case disk
-    /// Over TCP. The store has two endpoints, and the first one does not answer.
+    /// Over TCP. The store has two endpoints, and the first one does not respond.
     case remote
     /// A real etcd.
     case etcd
@@ -75,6 +75,10 @@ func using<T: Sendable>(
 func storeError(
     isolation: isolated (any Actor)? = #isolation, of body: () async throws -> Void
 ) async -> ObjectStoreError? {
-    do { try await body() } catch { return error as? ObjectStoreError ?? ObjectStoreError(.other, "\(error)") }
+    do {
+        try await body()
+    } catch {
+        return error as? ObjectStoreError ?? ObjectStoreError(.other, "\(error)")
+    }
     return nil
 }

@@ -6,6 +6,7 @@ import Testing
 @testable import RemoteStore
 
 extension ResourceStoreTests {
+    /// `export` writes the objects of one revision as manifests that can be applied again.
     @Suite("export") final class Export {
         private let scratch: TestDirectory
         private var directory: String { scratch.path("new/export") }
@@ -67,7 +68,8 @@ extension ResourceStoreTests {
                 let chosen = states[Int.random(in: states.indices, using: &random)]
                 let report = try await store.export(
                     to: directory, options: ExportOptions(resourceVersion: chosen.revision))
-                #expect(report.objectCount == chosen.objects.count && report.warnings == [])
+                #expect(report.objectCount == chosen.objects.count)
+                #expect(report.warnings == [])
 
                 let manifests = try Manifests(paths: [directory])
                 let empty = ObjectStore(client: store.storage.client, prefix: "/empty")
@@ -121,7 +123,8 @@ extension ResourceStoreTests {
                 let files = try FileManager.default.subpathsOfDirectory(atPath: scratch.root).filter {
                     $0.hasSuffix(".yaml")
                 }
-                #expect(files.count == 7 && files.allSatisfy { $0.hasPrefix("new/export/%2e./configmaps/") })
+                #expect(files.count == 7)
+                #expect(files.allSatisfy { $0.hasPrefix("new/export/%2e./configmaps/") })
             }
         }
 

@@ -6,6 +6,7 @@ import Testing
 @testable import RemoteStore
 
 extension ResourceStoreTests {
+    /// The versions of one object and their differences, from the store and from backups.
     @Suite("history") struct History {
         @Test("the versions reach across a deletion, and back to the compaction", arguments: Backing.available)
         func versions(_ backing: Backing) async throws {
@@ -16,21 +17,23 @@ extension ResourceStoreTests {
                 try await widgets.create(Widget("ab"))
                 try await widgets.delete("a", namespace: "default")
                 try await widgets.update(Widget("ab", size: 9))
+
                 #expect(
                     try await widgets.history("a", namespace: "default").versions.map(\.resourceVersion) == [2, 3, 5])
                 #expect(try await widgets.history("none", namespace: "default").versions == [])
 
                 try await widgets.create(Widget("a", size: 3))
                 let whole = try await widgets.history("a", namespace: "default")
-                #expect(
-                    whole.versions.map(\.action) == [.created, .modified, .deleted, .created] && whole.knownSince == 1)
+                #expect(whole.versions.map(\.action) == [.created, .modified, .deleted, .created])
+                #expect(whole.knownSince == 1)
                 #expect(whole.changes(at: 1).hasSuffix("-size: 1\n+size: 2\n"))
                 #expect(try whole.difference(from: 4, to: 7).hasSuffix("-size: 2\n+size: 3\n"))
                 #expect(try whole.version(at: 6) == nil)
 
                 try await store.storage.client.compact(4)
                 let recent = try await widgets.history("a", namespace: "default")
-                #expect(recent.versions == Array(whole.versions.dropFirst()) && recent.knownSince == 3)
+                #expect(recent.versions == Array(whole.versions.dropFirst()))
+                #expect(recent.knownSince == 3)
                 #expect(await storeError { _ = try recent.version(at: 2) }?.code == .expired)
                 #expect(await storeError { _ = try recent.version(at: 8) }?.code == .tooLargeResourceVersion)
             }
@@ -55,6 +58,7 @@ extension ResourceStoreTests {
             ]
             let history = ObjectHistory(
                 key: "", resource: Resource(name: "secrets"), parts: [.init(versions, in: 1...4)])
+
             #expect(history.versions.map(\.manager) == ["helm", "kubectl", nil])
             #expect(history.versions.map(\.seconds) == [10, 20, nil])
             #expect(history.changes(at: 0).contains("+  name: db\n"))
@@ -71,7 +75,8 @@ extension ResourceStoreTests {
             }
 
             let copy: JSONValue = ["annotations": ["objectset.rio.cattle.io/applied": "H4sIAAAA", "team": "shop"]]
-            #expect(shown(copy).contains("applied: (8 bytes)") && shown(copy).contains("team: shop"))
+            #expect(shown(copy).contains("applied: (8 bytes)"))
+            #expect(shown(copy).contains("team: shop"))
             #expect(shown(copy, showsSecrets: true).contains("H4sIAAAA"))
 
             let owned: JSONValue = ["ownerReferences": [["name": "db", "controller": true]]]
@@ -119,7 +124,8 @@ extension ResourceStoreTests {
                     try await other.store.apply([Sample.map("a")])
                     try await other.store.storage.client.compact(2)
                     let result = try await other.run("resource", "history", "cm/a", "--backups", snapshot)
-                    #expect(result.errors.contains("do not match this store") && !result.output.contains("k: one"))
+                    #expect(result.errors.contains("do not match this store"))
+                    #expect(!result.output.contains("k: one"))
                 }
             }
         }

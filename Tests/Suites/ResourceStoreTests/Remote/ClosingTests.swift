@@ -5,6 +5,7 @@ import RemoteStore
 import Testing
 
 extension ResourceStoreTests {
+    /// Closing a store ends the calls that it has not sent yet.
     @Suite("closing") struct Closing {
         @Test("a call that is still connecting when the store is closed is not sent")
         func whileConnecting() async throws {

@@ -21,15 +21,18 @@ extension ResourceStoreTests {
                         }
                         return sizes
                     }
+
                     for round in 0..<3 {
                         for _ in 0..<20 {
                             try await store.widgets.guaranteedUpdate("w000", namespace: "default") { $0.size += 1 }
                         }
                         if round == 2 { break }
+
                         await server.killHard()
                         try await Task.sleep(for: .milliseconds(200))
                         try await server.start()
                     }
+
                     #expect(try await watch.value == Array(1...60))
                 }
             }
@@ -41,7 +44,8 @@ extension ResourceStoreTests {
                 try await using(ObjectStore.patient([server.endpoint])) { store in
                     let start = try await store.fill(2)
                     await server.killHard()
-                    // Several attempts of this watch fail before the store answers.
+
+                    // Several attempts of this watch fail before the store responds.
                     var hurried = RemoteOptions(endpoints: [server.endpoint])
                     hurried.requestTimeout = .milliseconds(500)
                     let impatient = try ObjectStore.remote(hurried)
@@ -53,6 +57,7 @@ extension ResourceStoreTests {
                         }
                         return names
                     }
+
                     try await Task.sleep(for: .milliseconds(1200))
                     try await server.start()
                     #expect(try await all.value == ["w000", "w001"])
@@ -61,6 +66,7 @@ extension ResourceStoreTests {
                     var iterator = store.widgets.watch(from: start).makeAsyncIterator()
                     let next = try await store.widgets.create(Widget("x"))
                     #expect(try await iterator.next()?.object == next)
+
                     await server.killHard()
                     // The watch cannot reach the store with its own connection while objects are written and compacted.
                     try await server.start()
@@ -68,6 +74,7 @@ extension ResourceStoreTests {
                         let version = try await other.fill(5, namespace: "other")
                         try await other.compact(version)
                     }
+
                     let error = await storeError { while let _ = try await iterator.next() {} }
                     #expect(error?.code == .expired)
                 }
@@ -79,10 +86,12 @@ extension ResourceStoreTests {
             var options = RemoteOptions(endpoints: ["127.0.0.1:1", "127.0.0.1:2"])
             options.requestTimeout = .milliseconds(300)
             try await using(ObjectStore.remote(options)) { store in
+
                 let started = ContinuousClock.now
                 let error = await storeError { _ = try await store.widgets.get("a", namespace: "default") }
                 #expect([.timedOut, .unavailable].contains(error?.code))
                 #expect(ContinuousClock.now - started < .seconds(60))
+
                 let watch = Task { for try await _ in store.widgets.watch(from: 1) {} }
                 try await Task.sleep(for: .milliseconds(100))
                 watch.cancel()
@@ -97,6 +106,7 @@ extension ResourceStoreTests {
                     try ObjectStore.remote(RemoteOptions(endpoints: endpoints))
                 }
             }
+
             let half = RemoteOptions.TLSOptions(certificateFile: "/a.crt")
             #expect(throws: ObjectStoreError.self) {
                 try ObjectStore.remote(RemoteOptions(endpoints: ["https://127.0.0.1:1"], tls: half))
@@ -122,6 +132,7 @@ extension ResourceStoreTests {
         func tls() async throws {
             let folder = try TestDirectory("store")
             defer { folder.remove() }
+
             let script = """
                 set -e; cd \(folder.root)
                 printf 'subjectAltName=DNS:localhost,IP:127.0.0.1\\nextendedKeyUsage=serverAuth,clientAuth\\n' > ext
@@ -138,6 +149,7 @@ extension ResourceStoreTests {
                 """
             let made = try await Shell.run(["sh", "-c", script])
             #expect(made.exitStatus == 0, "\(made.errors)")
+
             let server = try TestServer(
                 .martlet,
                 [
@@ -145,6 +157,7 @@ extension ResourceStoreTests {
                     "--trusted-ca-file", folder.path("ca.crt"), "--client-cert-auth",
                 ], scheme: "https")
             try await server.start()
+
             let good = RemoteOptions.TLSOptions(
                 trustedCAFile: folder.path("ca.crt"), certificateFile: folder.path("client.crt"),
                 keyFile: folder.path("client.key"))
@@ -152,17 +165,20 @@ extension ResourceStoreTests {
                 try await store.widgets.create(Widget("a"))
                 #expect(try await store.widgets.count() == 1)
             }
+
             var wrongCA = good
             wrongCA.trustedCAFile = folder.path("other.crt")
             var nameless = good
             nameless.certificateFile = nil
             nameless.keyFile = nil
+
             try await using(ObjectStore.patient([server.endpoint], tls: wrongCA)) { store in
                 for watch in [store.widgets.watch(), store.widgets.watch(from: 1)] {
                     let error = try await firstRetry(of: watch)
                     #expect(error?.message.contains("certificate") == true)
                 }
             }
+
             for tls in [wrongCA, nameless] {
                 var options = RemoteOptions(endpoints: [server.endpoint], tls: tls)
                 options.requestTimeout = .milliseconds(500)

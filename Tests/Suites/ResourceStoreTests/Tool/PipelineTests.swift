@@ -22,15 +22,20 @@ extension ResourceStoreTests {
         @Test("no command shows the values of a Secret without being asked")
         func secrets() async throws {
             try await Tool.with { tool in
-                let (old, new) = (Self.secret("old"), Self.secret("new"))
+                let old = Self.secret("old")
+                let new = Self.secret("new")
                 var results = [try await tool.run("diff", "-f", "-", input: old)]
                 _ = try await tool.output("apply", "-f", "-", input: old)
                 let revision = try await tool.store.currentResourceVersion().description
+
                 let diff = try await tool.run("diff", "-f", "-", input: new)
                 #expect(diff.output.contains("-  password: (6 bytes, before)\n+  password: (6 bytes, after)\n"))
-                #expect(diff.exitStatus == 1 && diff.output.contains("   same: (7 bytes)\n"))
+                #expect(diff.exitStatus == 1)
+                #expect(diff.output.contains("   same: (7 bytes)\n"))
+
                 let described = try await tool.run("describe", "secret", "db")
                 #expect(described.output.contains("token: (11 bytes)"))
+
                 for command in [["diff", "-f", "-"], ["describe", "secret", "db"]] {
                     #expect(try await tool.run(command + ["--show-secrets"], input: new).output.contains("old-hunter2"))
                 }
@@ -45,6 +50,7 @@ extension ResourceStoreTests {
                 #expect(
                     conflict.errors.contains("stringData.token: conflict: applied (11 bytes), stored is (13 bytes)"))
                 #expect(try await tool.run("apply", "-f", "-", "--show-secrets", input: new).errors.contains("their-"))
+
                 let other = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
                 results += [
                     diff, described, conflict,
@@ -58,6 +64,7 @@ extension ResourceStoreTests {
                     try await tool.run("delete", "secret", "db"), try await tool.run("deleted"),
                     try await tool.run("undelete", "secret", "db"),
                 ]
+
                 for shown in results.map({ $0.output + $0.errors }) {
                     #expect(shown.contains("db") || shown.contains("password"), "\(shown)")
                     #expect(!["hunter2", "b2xkLXB3", "bmV3LXB3"].contains { shown.contains($0) }, "\(shown)")
@@ -75,7 +82,8 @@ extension ResourceStoreTests {
                     let secret = "apiVersion: v1\nkind: Secret\nmetadata:\n  name: db\n" + lines
                     let result = try await tool.run("diff", "-f", "-", input: secret)
                     let shown = result.output + result.errors
-                    #expect(shown.contains("password") && !shown.contains("hunter2"), "\(shown)")
+                    #expect(shown.contains("password"), "\(shown)")
+                    #expect(!shown.contains("hunter2"), "\(shown)")
                 }
             }
         }
@@ -93,8 +101,10 @@ extension ResourceStoreTests {
                 _ = try tool.file("app/kustomization.yaml", "resources: [web.yaml]")
                 for flag in ["-k", "-f"] {
                     let result = try await tool.run("apply", flag, app)
-                    #expect(result.exitStatus != 0 && result.errors.contains("`kubectl kustomize "))
+                    #expect(result.exitStatus != 0)
+                    #expect(result.errors.contains("`kubectl kustomize "))
                 }
+
                 #expect(try await tool.run("apply", "-k", app).exitStatus == 1)
                 #expect(try await tool.run("diff", "-k", app).exitStatus == 2)
             }
@@ -124,7 +134,9 @@ extension ResourceStoreTests {
                     "user add root:a", "user grant-role root root", "user add ci:b", "role add ci",
                     "user grant-role ci ci",
                     "role grant-permission ci readwrite /registry/apiextensions.k8s.io/ --prefix", "auth enable",
-                ] { _ = try await run(line) }
+                ] {
+                    _ = try await run(line)
+                }
 
                 let definition = YAMLWriter.text(of: Sample.definition(scope: "Cluster").fields)
                 #expect(try await run("apply -f - --user ci:b", input: definition) == "")
@@ -165,10 +177,14 @@ extension ResourceStoreTests {
                     ["diff", "-f", file, "--endpoints=127.0.0.1:1", "--command-timeout=100ms"], ["diff", "--bogus"],
                     ["--bogus", "diff", "-f", file], ["resource", "diff", "-f"], ["diff", "-f", file + ".missing"],
                     ["diff", "-f", file, "--prune"], ["diff", "-f", file, "-n", "a/b"],
-                ] { #expect(try await tool.run(arguments, input: "").exitStatus > 1, "\(arguments)") }
+                ] {
+                    #expect(try await tool.run(arguments, input: "").exitStatus > 1, "\(arguments)")
+                }
+
                 let command = "\"$0\" diff -f \"$1\" --endpoints \(tool.endpoint) >/dev/full"
                 #expect(
                     try await Shell.run(["/bin/sh", "-c", command, Binaries.martlet() + "ctl", file]).exitStatus == 2)
+
                 #expect(try await tool.run("get", "diff", "--bogus").exitStatus == 1)
             }
         }
@@ -180,12 +196,15 @@ extension ResourceStoreTests {
                 held["metadata"]?["finalizers"] = ["a.io/hold"]
                 try await tool.store.apply([Sample.map("a"), held])
                 let input = String(decoding: Sample.map("a").fields.bytes, as: UTF8.self)
+
                 for flags in [["--prune"], ["--prune", "-l", " "], ["-l", "set=a"], ["--force"]] {
                     #expect(try await tool.run(["apply", "-f", "-"] + flags, input: input).exitStatus == 128)
                 }
+
                 let prune = ["-f", "-", "--prune", "-l", "set=a"]
                 #expect(try await tool.run(["diff"] + prune, input: input).exitStatus == 1)
                 #expect(try await tool.run(["apply"] + prune, input: input).errors.contains("use --force to delete"))
+
                 let pruned = try await tool.run(["apply", "--force"] + prune, input: input)
                 #expect(pruned.output == "configmap/a unchanged\nconfigmap/held pruned\n")
                 #expect(pruned.errors == "Note: pruning configmap/held in namespace default\n")
@@ -200,9 +219,11 @@ extension ResourceStoreTests {
                 let current = tool.folder.path("current")
                 try FileManager.default.createSymbolicLink(atPath: current, withDestinationPath: "checkout")
                 try FileManager.default.createSymbolicLink(atPath: current + "/up", withDestinationPath: "..")
+
                 let applied = try await tool.run("apply", "-f", current)
                 #expect(applied.output == "deployment.apps/web created\n")
                 #expect(applied.errors == "Warning: \(current)/up: is a symlink to a directory, and is not read\n")
+
                 #expect(try await tool.output("delete", "-f", current) == "deployment.apps/web deleted\n")
             }
         }
@@ -212,6 +233,7 @@ extension ResourceStoreTests {
             try await Tool.with { tool in
                 let definition = Sample.definition(plural: "oxen", scope: "Cluster")
                 try await tool.store.apply([definition])
+
                 for (path, version, kind, word) in [
                     ("extensions/deployments", "extensions/v1beta1", "Deployment", "deployments"),
                     ("clusterroles", "v1", "ClusterRole", "clusterroles"), ("ingresses", "v1", "Ingress", "ing"),
@@ -222,20 +244,24 @@ extension ResourceStoreTests {
                         try await tool.put(path + "/default/a", bytes)
                         if deletion[1] == "a" {
                             let listed = try await tool.run("resource", "get", word, "-o", "name")
-                            #expect(listed.output.hasSuffix("/a\n") && listed.output.count { $0 == "\n" } == 1)
+                            #expect(listed.output.hasSuffix("/a\n"))
+                            #expect(listed.output.count { $0 == "\n" } == 1)
                             #expect(listed.errors.contains("\(path)/default/a: not where an API server looks"))
                             #expect(try await tool.output("describe", word, "a").contains("\(path)/default/a"))
                         }
+
                         let done = try await tool.run(
                             ["delete"] + deletion, input: String(decoding: bytes, as: UTF8.self))
                         #expect(done.output.hasSuffix("/a deleted\n"), "\(path) \(deletion): \(done.errors)")
                     }
                 }
                 #expect(try await tool.store.keys().count == 1)
+
                 try await tool.store.apply([Sample.object("v1", "Gadget", "g"), Sample.object("a.io/v1", "Proxy", "p")])
                 for word in ["gadgets", "Proxy", "proxy.a.io"] {
                     let listed = try await tool.run("resource", "get", word, "-o", "name")
-                    #expect(listed.output.count { $0 == "\n" } == 1 && listed.errors == "")
+                    #expect(listed.output.count { $0 == "\n" } == 1)
+                    #expect(listed.errors == "")
                 }
             }
         }

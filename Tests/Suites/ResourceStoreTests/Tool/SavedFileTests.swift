@@ -45,14 +45,19 @@ extension ResourceStoreTests {
                     "\u{feff}" + Self.json("g") + "\n---\n" + Self.map + "metadata: {name: h}",
                     role + "metadata: {name: \"\u{301}a b\", namespace: shop}",
                 ]
+
                 for (index, text) in texts.enumerated() { _ = try tool.file("set/\(index).yaml", text) }
                 let units = ("\u{feff}" + Self.map + "metadata: {name: i}\r\n").utf16
                 try Data(units.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] })
                     .write(to: URL(fileURLWithPath: tool.folder.path("set/wide.yaml")))
+
                 _ = try await tool.output("apply", "-f", tool.folder.path("set"))
+
                 let maps = try await tool.store.objects(Resource(name: "configmaps")).list(namespace: "default").items
-                #expect(maps.map(\.name).joined() == "abcdefghi" && maps.allSatisfy { $0.kind == "ConfigMap" })
+                #expect(maps.map(\.name).joined() == "abcdefghi")
+                #expect(maps.allSatisfy { $0.kind == "ConfigMap" })
                 #expect(maps.first { $0.name == "d" }?["data"] == ["k": "} \" \u{1f600}"])
+
                 let stored = try await tool.object(
                     "rbac.authorization.k8s.io/v1", "ClusterRole", "\u{301}a b", namespace: nil)
                 #expect(stored.namespace == nil)
@@ -75,7 +80,8 @@ extension ResourceStoreTests {
         func types(_ text: String, _ problem: String) async throws {
             try await Tool.with { tool in
                 let refused = try await tool.run("apply", "-f", "-", "--bypass-api-server", input: text)
-                #expect(refused.exitStatus == 1 && refused.errors.contains(problem), "\(refused.errors)")
+                #expect(refused.exitStatus == 1, "\(refused.errors)")
+                #expect(refused.errors.contains(problem), "\(refused.errors)")
                 #expect(try await tool.store.currentResourceVersion() == 1)
             }
         }
@@ -85,8 +91,8 @@ extension ResourceStoreTests {
             try await Tool.with { tool in
                 let text = Self.map + "metadata: {name: a}\nmetadata: {name: b}\n"
                 let result = try await tool.run("apply", "-f", "-", input: text)
-                #expect(
-                    result.output == "configmap/b created\n" && result.errors.contains(":4: metadata: is given twice"))
+                #expect(result.output == "configmap/b created\n")
+                #expect(result.errors.contains(":4: metadata: is given twice"))
             }
         }
 
@@ -95,29 +101,38 @@ extension ResourceStoreTests {
             try await Tool.with { tool in
                 func text(_ word: String) -> String { Self.thing + spec.replacing("#", with: word) }
                 _ = try await tool.output("apply", "-f", "-", input: text(Self.decomposed))
+
                 let diff = try await tool.run("diff", "-f", "-", input: text(Self.composed))
-                #expect(diff.exitStatus == 1 && diff.output.split(separator: "\n").count { $0.contains("caf") } == 2)
+                #expect(diff.exitStatus == 1)
+                #expect(diff.output.split(separator: "\n").count { $0.contains("caf") } == 2)
+
                 #expect(try await tool.output("apply", "-f", "-", input: text(Self.composed)).contains("configured"))
                 let stored = try await tool.object("example.com/v1", "Thing", "t")
-                #expect(stored.generation == 2 && stored.fields.bytes.contains(0xa9))
+                #expect(stored.generation == 2)
+                #expect(stored.fields.bytes.contains(0xa9))
                 #expect(!stored.fields.bytes.contains(0xcc))
             }
         }
 
         @Test("the library compares names and values by their bytes")
         func equality() throws {
-            let (one, other) = (Self.composed, Self.decomposed)
+            let one = Self.composed
+            let other = Self.decomposed
             #expect(Set<JSONValue>([.string(one), .string(other), .object([one: 1]), .object([other: 1])]).count == 4)
             #expect(ObjectIdentity(namespace: nil, name: one) != ObjectIdentity(namespace: nil, name: other))
             #expect(ObjectMetadata(name: "a", labels: ["a": one]) != ObjectMetadata(name: "a", labels: ["a": other]))
             #expect(ObjectMetadata(name: "a", labels: [one: "a"]) == ObjectMetadata(name: "a", labels: [one: "a"]))
+
             // The Kelvin sign is equivalent to K.
             #expect(try !LabelSelector("K").matches(["\u{212a}": ""]))
             #expect(try !LabelSelector("a=K").matches(["a": "\u{212a}"]))
+
             let text = Array("{\"K\":1,\"\(other)\":2,\"\(one)\":3,\"\u{212a}\":4,\"\(MemberKey.mark)QQ\":5}".utf8)
             let value = try JSONValue(parsing: text)
-            #expect(value.bytes == text && value["K"] == 1)
+            #expect(value.bytes == text)
+            #expect(value["K"] == 1)
             #expect(try YAMLDocument.single(YAMLWriter.text(of: value)).value.bytes == text)
+
             #expect(throws: ObjectStoreError.self) {
                 try KeyLayout(prefix: "/").key(Resource(name: "nodes"), namespace: nil, name: "a/\u{301}b")
             }
@@ -127,12 +142,14 @@ extension ResourceStoreTests {
         func export(_ format: String) async throws {
             let longKey = String(repeating: "k", count: 1100)
             let spec: JSONValue = .object([longKey: ["a": [1]], "b": "a: \u{301}", "y": "n", Self.decomposed: "0_x1"])
+
             let exported = try await Tool.with { tool in
                 var thing = Unstructured(apiVersion: "example.com/v1", kind: "Thing", name: "t", namespace: "default")
                 thing["spec"] = spec
                 try await tool.store.objects(Resource(group: "example.com", name: "things")).create(thing)
                 return try await tool.output("res", "get", "things.example.com", "-o", format)
             }
+
             try await Tool.with { (tool) async throws in
                 #expect(try await tool.output("apply", "-f", "-", input: exported) == "thing.example.com/t created\n")
                 #expect(try await tool.object("example.com/v1", "Thing", "t")["spec"] == spec)
@@ -147,7 +164,9 @@ extension ResourceStoreTests {
                     text += "\na\(level): &a\(level) [" + String(repeating: "*a\(level - 1),", count: 10) + "]"
                 }
                 #expect(try await tool.run("apply", "-f", "-", input: text).errors.contains("aliases repeat more than"))
+
                 #expect(try await tool.run("apply", "-f", "/dev/zero").errors.contains("is longer than 256 MiB"))
+
                 let words = "\nput k" + String(repeating: " v", count: 300) + "\n\n\n"
                 #expect(try await tool.run("txn", input: words).errors.contains("more than 256 words"))
             }
@@ -159,8 +178,10 @@ extension ResourceStoreTests {
                 func text(_ items: [Int]) -> String { Self.thing + "\(items)" }
                 let before = Array(0..<2000)
                 _ = try await tool.output("apply", "-f", "-", input: text(before))
+
                 let after = before.filter { $0 != 10 }.map { $0 == 1500 ? 9999 : $0 } + [10]
                 let lines = try await tool.run("diff", "-f", "-", input: text(after)).output.split(separator: "\n")
+
                 let changed = lines.filter { $0.hasPrefix("-- ") || $0.hasPrefix("+- ") }
                 #expect(changed == ["-- 10", "-- 1500", "+- 9999", "+- 10"])
                 #expect(lines.contains("@@ -1507,7 +1506,7 @@"), "\(lines)")

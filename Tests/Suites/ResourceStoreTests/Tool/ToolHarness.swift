@@ -4,13 +4,11 @@ import MartletServerProcesses
 import MartletTestSupport
 import ResourceStore
 
-/// Runs `martletctl` on a store in this process, with a folder for manifests.
+/// Runs `martletctl` on a store in this process, with a directory for manifests.
 struct Tool: Sendable {
     let store: ObjectStore
     let folder: TestDirectory
     let endpoint: String
-
-    var port: Int { endpoint.split(separator: ":").last.flatMap { Int($0) } ?? 0 }
 
     /// Runs `body` with a new store.
     static func with<T: Sendable>(
@@ -18,6 +16,7 @@ struct Tool: Sendable {
     ) async throws -> T {
         let folder = try TestDirectory("tool")
         defer { folder.remove() }
+
         var options = EmbeddedOptions()
         options.clientURLs = ["http://127.0.0.1:0"]
         return try await using(ObjectStore.embedded(options)) { store in

@@ -5,6 +5,7 @@ import Testing
 @testable import RemoteStore
 
 extension ResourceStoreTests {
+    /// A value in a format that this version does not know is not taken for a damaged one.
     @Suite("values in formats that are not known") struct UnknownFormats {
         /// Compressed as Kubernetes plans it, CBOR, an envelope with an encoding, gzip, and a prefix of text.
         private static let values: [[UInt8]] = [
@@ -20,12 +21,16 @@ extension ResourceStoreTests {
                 for (number, value) in Self.values.enumerated() {
                     try await tool.put("configmaps/default/v\(number)", value)
                 }
+
                 let verdict = try await tool.run("doctor").output
                 #expect(!verdict.contains("cannot decode"))
                 #expect(verdict.contains("Not checked: 5 objects in a format that this version does not know"))
+
                 let deleted = try await tool.run("delete", "cm", "v0", "v1", "v2", "v3", "v4")
-                #expect(deleted.exitStatus == 1 && deleted.errors.contains("kubectl delete"))
+                #expect(deleted.exitStatus == 1)
+                #expect(deleted.errors.contains("kubectl delete"))
                 #expect(try await tool.store.objects(Resource(name: "configmaps")).count() == 5)
+
                 #expect(try await tool.run("res", "get", "cm", "v0", "-o", "yaml").errors.contains("unknown format"))
             }
         }

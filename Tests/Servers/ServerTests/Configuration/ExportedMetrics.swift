@@ -13,9 +13,11 @@ struct ExportedMetrics {
 
     init(page: String) {
         for (name, names) in Self.inTrouble { labels[name] = Set(names) }
+
         for line in page.split(separator: "\n") {
             let words = line.split(separator: " ")
             if line.hasPrefix("# TYPE "), words.count == 4 { types[String(words[2])] = String(words[3]) }
+
             guard !line.hasPrefix("#"), let word = words.first, let brace = word.firstIndex(of: "{") else { continue }
             let names = word[brace...].matches(of: #/([a-zA-Z_]+)="/#).map { String($0.output.1) }
             labels[Self.family(of: word[..<brace]), default: []].formUnion(names)
@@ -35,26 +37,31 @@ struct ExportedMetrics {
     func complaints(_ expression: String, used: inout Set<String>) -> [String] {
         var wrong: [String] = []
         var known: Set<String> = ["job", "instance", "le"]
+
         for match in expression.matches(of: #/([a-z_]+_[a-z_]+)(\{[^}]*\})?(\[[^\]]*\])?/#) {
             let name = match.output.1
             guard Self.prefixes.contains(where: { name.hasPrefix($0) }) else { continue }
+
             let family = Self.family(of: name)
             used.insert(family)
             guard let type = types[family] else {
                 wrong.append("\(name) is not exported")
                 continue
             }
+
             let own = (labels[family] ?? []).union(["job", "instance", "le"])
             known.formUnion(own)
             for matcher in (match.output.2 ?? "").matches(of: #/([a-zA-Z_]+)(=|!=)/#)
             where !own.contains(String(matcher.output.1)) {
                 wrong.append("\(name) has no label \(matcher.output.1)")
             }
+
             let function = Self.function(around: match.range.lowerBound, in: expression)
             let isRate = ["rate", "increase"].contains(function)
             // Like etcd, the server exports some counters as gauges.
             let isGrowing = type == "gauge" && isRate && name.hasSuffix("_total")
             let isCounter = type == "counter" || family != name || isGrowing
+
             if isRate != (match.output.3 != nil) { wrong.append("\(name): a range and no rate, or the reverse") }
             if isRate != isCounter { wrong.append("\(name) is a \(type), used by \(function)") }
             if (type == "histogram") != (family != name) { wrong.append("\(name) is a \(type)") }
@@ -62,12 +69,14 @@ struct ExportedMetrics {
                 wrong.append("\(name): buckets are for histogram_quantile, by le")
             }
         }
+
         for group in expression.matches(of: #/(by|on|without|ignoring) \(([^)]*)\)/#) {
             for label in group.output.2.split(separator: ",").map({ $0.trimmingCharacters(in: .whitespaces) })
             where !known.contains(label) {
                 wrong.append("no metric here has the label \(label)")
             }
         }
+
         for (open, close) in [("(", ")"), ("{", "}"), ("[", "]")] {
             let counts = [open, close].map { sign in expression.count { String($0) == sign } }
             if counts[0] != counts[1] { wrong.append("\(open) without \(close)") }

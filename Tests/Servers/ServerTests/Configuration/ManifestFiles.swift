@@ -1,16 +1,16 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 
 @testable import RemoteStore
 
-/// The files of the project's `manifests` folder.
+/// The files of the project's `manifests` directory.
 enum ManifestFiles {
-    static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../../manifests").standardizedFileURL.path
+    static let root = Repository.path("manifests")
 
-    /// The paths of all files, relative to the folder. The chart is left out, because only Helm can read its templates.
-    /// `Tests/Installation/test_chart.py` checks it.
+    /// The paths of all files, relative to the directory. The chart is left out, because only Helm can read its
+    /// templates. `Tests/Installation/test_chart.py` checks it.
     static func all() throws -> [String] {
         let names = FileManager.default.enumerator(atPath: root)?.compactMap { $0 as? String } ?? []
         let files = names.filter { name in
@@ -18,6 +18,7 @@ enum ManifestFiles {
             let exists = FileManager.default.fileExists(atPath: root + "/" + name, isDirectory: &isFolder)
             return exists && !isFolder.boolValue && !name.hasPrefix("deploy/helm/")
         }
+
         if files.count < 15 { throw TestFailure("the manifests are not at \(root)") }
         return files.sorted()
     }
@@ -74,6 +75,7 @@ enum ManifestFiles {
     /// The names of all flags, from the server's help.
     static func knownFlags() async throws -> Set<String> {
         let help = try await Shell.run([try Binaries.martlet(), "--help"])
+
         // Each flag has its own line. Flags without effect share lines.
         let flags = help.output.split(whereSeparator: \.isWhitespace).filter { $0.hasPrefix("--") }
             .map { String($0.dropFirst(2).prefix { $0 != "=" }) }
