@@ -11,6 +11,7 @@ import Testing
         cluster.propose(1, "a")
         cluster.settle()
         #expect(cluster[1].raft.transferCandidate() == MemberID(3))
+
         cluster.heal()
         cluster[1].raft.abdicate()
         cluster[1].raft.abdicate()
@@ -22,6 +23,7 @@ import Testing
         let cluster = TestCluster(voters: 3) { $0.checkQuorum = false }
         cluster.elect(1)
         cluster.partition([1], [2, 3])
+
         cluster[1].raft.abdicate()
         cluster.tick([1], times: 11)
         #expect(cluster[1].raft.role == .follower)
@@ -30,6 +32,7 @@ import Testing
     @Test func notByTheOnlyVoter() {
         let cluster = TestCluster(voters: 1)
         cluster.elect(1)
+
         cluster[1].raft.abdicate()
         cluster.tick([1], times: 30)
         #expect(cluster.leaders == [1])
@@ -40,6 +43,7 @@ import Testing
         let cluster = TestCluster(voters: 3) { $0.checkQuorum = false }
         cluster.elect(1)
         cluster.partition([1], [2, 3])
+
         cluster[1].raft.transferLeadership(to: MemberID(2))
         cluster.tick([1], times: 11)
         #expect(cluster[1].raft.role == .leader)
@@ -49,6 +53,7 @@ import Testing
         let disk = TestDisk()
         disk.image.configuration = ConfigurationState(voters: [MemberID(1), MemberID(2)])
         let node = TestNode(options: RaftConfiguration(id: MemberID(1)), disk: disk, seed: seed)
+
         node.raft.advanceElectionTimer(by: 9)
         var ticks = 0
         while node.raft.role == .follower {
@@ -56,10 +61,12 @@ import Testing
             ticks += 1
         }
         #expect((1...10).contains(ticks))
+
         // The election never starts at once, however far the timer is advanced.
         let other = TestNode(options: RaftConfiguration(id: MemberID(1)), disk: disk, seed: seed)
         other.raft.advanceElectionTimer(by: 1000)
         #expect(other.raft.role == .follower)
+
         other.raft.tick()
         #expect(other.raft.role == .preCandidate)
     }

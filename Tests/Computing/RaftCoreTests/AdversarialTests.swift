@@ -17,6 +17,7 @@ import Testing
             voters: voters.map { MemberID($0) }, learners: learners.map { MemberID($0) })
         disk.entries = terms.enumerated().map { Entry(term: Term($1), index: LogIndex(UInt64($0 + 1))) }
         disk.hardState.term = Term(term)
+
         var options = RaftConfiguration(id: MemberID(id))
         adjust(&options)
         return TestNode(options: options, disk: disk, seed: id)
@@ -26,12 +27,13 @@ import Testing
 
     /// Seed 800642 of the simulator. The voters are 3 and 4. Member 3 is behind and only knows of 1 and 2, which are
     /// gone; it has campaigned in that configuration for a long time. Only member 4 can win. Member 4 can learn the
-    /// high term of member 3 only from the answer to its vote request.
+    /// high term of member 3 only from the response to its vote request.
     @Test func p51_aVoteRequestOfAnOldTermIsAnsweredWithTheTerm() {
         let cluster = TestCluster(voters: 4) { $0.preVote = false }
         cluster.nodes[2] = node(3, voters: [1, 2, 3], terms: [1], term: 100) { $0.preVote = false }
         cluster.nodes[3] = node(4, voters: [3, 4], terms: [1, 2, 2], term: 5) { $0.preVote = false }
         cluster.partition([3, 4])
+
         // Once member 4 has learned the high term, either member may campaign first. Without learning the term, member
         // 4 would need a thousand ticks to reach it.
         cluster.tick([3, 4], times: 300)
@@ -44,6 +46,7 @@ import Testing
     @Test func aLateRefusalDisturbsNobody() throws {
         let cluster = TestCluster(voters: 3) { $0.preVote = false }
         cluster.elect(1)
+
         let refusal = Message(
             type: .voteResponse, to: one, from: two, term: Term(1), logTerm: Term(1), commit: LogIndex(1), reject: true)
         try cluster[1].step(Envelope(message: refusal))
@@ -57,6 +60,7 @@ import Testing
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
         cluster.partition([1], [2, 3])
+
         for tick in 0..<20 {
             cluster[1].raft.transferLeadership(to: tick.isMultiple(of: 2) ? two : three)
             cluster.tick([1])
@@ -69,6 +73,7 @@ import Testing
         cluster.elect(1)
         cluster.partition([1], [2, 3])
         cluster[1].raft.abdicate()
+
         for tick in 0..<10 {
             cluster[1].raft.transferLeadership(to: tick.isMultiple(of: 2) ? two : three)
             cluster.tick([1])
@@ -83,9 +88,11 @@ import Testing
         cluster.tick([1], times: ticksBefore)
         cluster.partition([1, 2], [3])
         cluster.propose(1, "a")
+
         cluster[1].raft.transferLeadership(to: three)
         cluster.tick([1], times: 9)
         #expect(cluster[1].raft.transferTarget == three)
+
         cluster.tick([1])
         #expect(cluster[1].raft.transferTarget == .none)
         #expect(cluster.leaders == [1])
@@ -96,6 +103,8 @@ import Testing
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
         cluster.propose(1, "old")
+
+        // The confirmations of the read round are held back.
         var late: [Message] = []
         cluster.filter = { message in
             if message.type == .heartbeatResponse, message.to == MemberID(1) { late.append(message) }
@@ -104,9 +113,11 @@ import Testing
         try cluster[1].raft.readIndex(context: 7)
         cluster.settle()
         #expect(late.count == 2)
+
         cluster[1].raft.transferLeadership(to: three)
         cluster.settle()
         #expect(cluster.leaders == [3])
+
         cluster.propose(3, "new")
         for message in late { try cluster[1].step(Envelope(message: message)) }
         cluster.settle()
@@ -114,7 +125,7 @@ import Testing
         #expect(cluster[1].abortedReads == [7])
     }
 
-    /// The new leader answers no read before an entry of its own term is committed.
+    /// The new leader serves no read before an entry of its own term is committed.
     @Test func t64_theNextLeaderReadsWhatTheLastOneCommitted() throws {
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
@@ -122,13 +133,16 @@ import Testing
         cluster.propose(1, "a")
         let commit = cluster[1].raft.commit
         #expect(cluster[3].raft.commit < commit)
+
         cluster.filter = { $0.type != .append || $0.from != MemberID(3) }
         cluster[1].raft.transferLeadership(to: three)
         cluster.settle()
         #expect(cluster.leaders == [3])
+
         try cluster[3].raft.readIndex(context: 9)
         cluster.settle()
         #expect(cluster[3].readStates.isEmpty)
+
         cluster.heal()
         cluster.tick([3], times: 3)
         #expect(cluster[3].readStates.map(\.context) == [9])
@@ -141,10 +155,14 @@ import Testing
         disk.image.configuration = ConfigurationState(voters: [MemberID(1), MemberID(2)])
         disk.hardState = HardState(term: Term(1), vote: MemberID(1), commit: .zero)
         disk.entries = [Entry(term: Term(1), index: LogIndex(1)), Entry(term: Term(3), index: LogIndex(2))]
+
         let node = TestNode(options: RaftConfiguration(id: MemberID(1)), disk: disk, seed: 1)
-        #expect(node.raft.term == Term(3) && node.raft.vote == .none)
+        #expect(node.raft.term == Term(3))
+        #expect(node.raft.vote == .none)
+
         node.run()
-        #expect(disk.hardState.term == Term(3) && disk.hardState.vote == .none)
+        #expect(disk.hardState.term == Term(3))
+        #expect(disk.hardState.vote == .none)
     }
 
     // MARK: Membership
@@ -162,12 +180,16 @@ import Testing
             + changes.enumerated().map {
                 Entry(term: Term(1), index: LogIndex(UInt64($0 + 2)), kind: .configurationChangeV2, payload: $1)
             }
+
         let node = TestNode(options: RaftConfiguration(id: two, preVote: false), disk: disk, seed: 1)
         #expect(node.raft.commit == LogIndex(2))
+
         node.raft.campaign()
         #expect(node.raft.role == .follower)
+
         node.run()
         #expect(node.raft.configurationState.voters.count == 4)
+
         node.raft.campaign()
         node.run()
         // Two of four members are not a majority.
@@ -182,12 +204,16 @@ import Testing
         let append = Message(
             type: .append, to: two, from: one, term: Term(1), commit: LogIndex(1),
             entries: [Entry(term: Term(1), index: LogIndex(1), kind: .configurationChangeV2, payload: change)])
+
         try member.step(Envelope(message: append))
+        // The change becomes durable but is not applied, so the member may not campaign.
         while member.raft.hasReady { member.takeReady() }
         member.finishWrites(9)
         member.outgoing = []
+
         for _ in 0..<20 { member.raft.tick() }
         #expect(member.raft.role == .follower)
+
         let request = Message(
             type: .preVote, to: two, from: three, term: Term(2), logTerm: Term(1), index: LogIndex(1))
         try member.step(Envelope(message: request))
@@ -201,9 +227,11 @@ import Testing
         let candidate = node(1, voters: [1, 2, 3], learners: [4], term: 1) { $0.preVote = false }
         candidate.raft.campaign()
         candidate.run()
+
         try candidate.step(
             Envelope(message: Message(type: .voteResponse, to: one, from: MemberID(voter), term: Term(2))))
         #expect(candidate.raft.role == .candidate)
+
         try candidate.step(Envelope(message: Message(type: .voteResponse, to: one, from: two, term: Term(2))))
         #expect(candidate.raft.role == .leader)
     }
@@ -217,25 +245,33 @@ import Testing
             $0.inflightBytesMax = 300
         }
         func window() -> Inflights? { cluster[1].raft.progress.first { $0.member == MemberID(3) }?.progress.inflights }
+
         cluster.elect(1)
         cluster.tick([1])
         cluster.partition([1, 2], [3])
         for _ in 0..<10 { cluster.propose(1, Bytes(Array(repeating: 7, count: 80))) }
         #expect(window()?.isFull == true)
+
         cluster[1].raft.reportUnreachable(three)
-        #expect(window()?.bytes == 0 && window()?.count == 0)
+        #expect(window()?.bytes == 0)
+        #expect(window()?.count == 0)
+
         cluster.heal()
         cluster.tick([1], times: 3)
         #expect(cluster[3].image.payloads.count == 10)
-        #expect(window()?.bytes == 0 && window()?.count == 0)
+        #expect(window()?.bytes == 0)
+        #expect(window()?.count == 0)
+
         // The member refuses entries because it has lost the end of its log, which only a test can cause.
         cluster.partition([1, 2], [3])
         for _ in 0..<10 { cluster.propose(1, Bytes(Array(repeating: 8, count: 80))) }
         #expect(window()?.isFull == true)
+
         cluster.heal()
         cluster.tick([1], times: 6)
         #expect(cluster[3].image.payloads.count == 20)
-        #expect(window()?.bytes == 0 && window()?.count == 0)
+        #expect(window()?.bytes == 0)
+        #expect(window()?.count == 0)
     }
 
     /// A new leader counts the uncommitted entries that it has taken over, until they are committed or lost.
@@ -243,23 +279,28 @@ import Testing
         let cluster = TestCluster(voters: 3) { $0.uncommittedBytesMax = 100 }
         cluster.elect(1)
         let payload = Bytes(Array(repeating: 1, count: 60))
+
         // Member 2 gets the entry, but no member learns that it is committed.
         cluster.filter = { message in
             message.type == .append && message.from == MemberID(1) && message.to == MemberID(2)
         }
         cluster.propose(1, payload)
+
         cluster.filter = { $0.type != .append && $0.from != MemberID(1) && $0.to != MemberID(1) }
         cluster[2].raft.forgetLeader()
         cluster[3].raft.forgetLeader()
         cluster.elect(2)
         #expect(cluster[2].raft.role == .leader)
         #expect(throws: ProposalError.uncommittedBytesExceeded) { try cluster[2].raft.propose([payload]) }
+
         cluster.heal()
         cluster.tick([2], times: 3)
         #expect(cluster[2].raft.commit == cluster[2].raft.lastIndex)
+
         try cluster[2].raft.propose([payload])
         cluster.settle()
         #expect(cluster[1].image.payloads == [payload, payload])
+
         cluster[1].raft.transferLeadership(to: one)
         cluster.settle()
         #expect(cluster.leaders == [1])
@@ -273,11 +314,13 @@ import Testing
         let cluster = TestCluster(voters: 3) { $0.electionTicks = electionTicks }
         cluster.tick(times: 60)
         #expect(cluster.leaders.count == 1)
+
         guard let leader = cluster.leaders.first else { return }
         let term = cluster[leader].raft.term
         cluster.tick(times: 100)
         #expect(cluster.leaders == [leader])
         #expect(cluster[leader].raft.term == term)
+
         let others = [1, 2, 3].filter { $0 != leader } as [UInt64]
         cluster.partition(others)
         for other in others {
@@ -285,6 +328,7 @@ import Testing
             cluster[other].raft.advanceElectionTimer(by: 1)
             #expect(cluster[other].raft.role == .follower)
         }
+
         cluster.tick(others, times: 60)
         #expect(others.contains { cluster[$0].raft.role == .leader })
     }

@@ -13,10 +13,12 @@ import Testing
     func dataDriven(_ name: String) throws {
         let cases = try DataFile.cases("confchange", name)
         #expect(!cases.isEmpty)
+
         var tracker = ProgressTracker(inflightMessagesMax: 10, inflightBytesMax: 1000)
         for (position, item) in cases.enumerated() {
             let changer = Changer(tracker: tracker, lastIndex: LogIndex(UInt64(position)))
             let changes = try item.input.split(separator: " ").map(parse)
+
             var output: String
             do throws(ConfigurationChangeError) {
                 switch item.command {
@@ -29,6 +31,7 @@ import Testing
             } catch {
                 output = "\(error)\n"
             }
+
             #expect(output == item.expected, "\(name).txt line \(item.line)")
         }
     }
@@ -66,6 +69,7 @@ import Testing
             default: tracker = try? changer.enterJoint(autoLeave: words[0] == "auto", changes)
             }
         }
+
         #expect(tracker.map { String(describe($0).prefix { $0 != "\n" }) } == members)
     }
 
@@ -81,6 +85,7 @@ import Testing
         func list(_ members: [MemberID]) -> String {
             "(" + members.map { "\($0.rawValue)" }.joined(separator: " ") + ")"
         }
+
         let state = tracker.configuration.state
         var text = "voters=" + list(state.voters)
         if state.isJoint { text += "&&" + list(state.votersOutgoing) }
@@ -88,6 +93,7 @@ import Testing
         if !state.learnersNext.isEmpty { text += " learners_next=" + list(state.learnersNext) }
         if state.autoLeave { text += " autoleave" }
         text += "\n"
+
         for (member, progress) in tracker.listing {
             let kind = ["StateProbe", "StateReplicate", "StateSnapshot"][Int(progress.state.rawValue)]
             text += "\(member.rawValue): \(kind) match=\(progress.match.rawValue) next=\(progress.next.rawValue)"
@@ -102,9 +108,11 @@ import Testing
         var random = PRNG(seed: seed)
         var tracker = ProgressTracker(inflightMessagesMax: 10, inflightBytesMax: 1000)
         tracker = try Changer(tracker: tracker, lastIndex: .zero).simple([.init(.addVoter, MemberID(1))])
+
         for _ in 0..<60 {
             let change = randomChange(&random)
             guard let next = try? Changer(tracker: tracker, lastIndex: LogIndex(9)).apply(change) else { continue }
+
             #expect(next.configuration.state.isConsistent)
             expectIntersection(tracker.configuration.voters, next.configuration.voters)
             tracker = next

@@ -20,7 +20,9 @@ import Testing
         do throws(RaftError) {
             try node.raft.step(message)
             return nil
-        } catch { return error }
+        } catch {
+            return error
+        }
     }
 
     /// A leader must have all committed entries (the paper, section 5.4). This leader was elected by members that lost
@@ -28,17 +30,21 @@ import Testing
     @Test func aLeaderThatLacksCommittedEntriesIsNotFollowed() {
         let (cluster, node) = follower()
         #expect(node.raft.commit >= LogIndex(5))
+
         let entry = Entry(term: Term(2), index: LogIndex(3))
         let append = Message(
             type: .append, to: two, from: three, term: Term(2), logTerm: Term(1), index: LogIndex(2), entries: [entry])
         #expect(refusal(node, append) == .contradictsCommitted(LogIndex(3)))
+
         let probe = Message(type: .append, to: two, from: three, term: Term(2), logTerm: Term(2), index: LogIndex(4))
         #expect(refusal(node, probe) == .contradictsCommitted(LogIndex(4)))
+
         let image = SnapshotMetadata(
             configurationState: node.raft.configurationState, index: LogIndex(4), term: Term(2))
         let snapshot = Message(type: .snapshot, to: two, from: three, term: Term(2), snapshot: image)
         #expect(refusal(node, snapshot) == .contradictsCommitted(LogIndex(4)))
-        // A late message of an old term is answered as usual.
+
+        // A late message of an old term gets the usual response.
         let late = Message(type: .append, to: two, from: three, term: Term(2), logTerm: Term(1), index: LogIndex(2))
         #expect(refusal(node, late) == nil)
         _ = cluster
@@ -53,6 +59,7 @@ import Testing
         cluster.propose(1, "a")
         cluster.tick([1], times: 2)
         #expect(cluster[2].raft.commit == LogIndex(4))
+
         cluster.partition([2, 3], [1])
         cluster[2].raft.forgetLeader()
         for _ in 0..<3 { cluster.elect(3) }
@@ -63,8 +70,10 @@ import Testing
     @Test func anotherFoundingIsRefused() {
         let (cluster, node) = follower()
         node.raft.bootstrap = 7
+
         let heartbeat = Message(type: .heartbeat, to: two, from: three, term: Term(2), bootstrap: 8)
         #expect(refusal(node, heartbeat) == .otherFounding(three, isLeader: true))
+
         let vote = Message(type: .vote, to: two, from: three, term: Term(2), bootstrap: 8)
         #expect(refusal(node, vote) == .otherFounding(three, isLeader: false))
         #expect(node.raft.term == Term(1))
@@ -87,6 +96,7 @@ import Testing
                 #expect(refusal(node, message) != nil)
             }
         }
+
         #expect(node.raft.term == Term(1))
         cluster.propose(1, "e")
         #expect(cluster.errors.isEmpty)
@@ -96,6 +106,7 @@ import Testing
     @Test func aGreatTermThatCanBeIsTaken() {
         let (cluster, node) = follower()
         let heartbeat = Message(type: .heartbeat, to: two, from: three, term: Term(100_000_000))
+
         #expect(refusal(node, heartbeat) == nil)
         #expect(node.raft.term == Term(100_000_000))
         _ = cluster

@@ -18,7 +18,7 @@ struct DataCase {
 /// Reads files with cases. Each case has a command, optional input, `----`, the output and a blank line. Comments begin
 /// with `#`.
 enum DataFile {
-    /// The test files of etcd-io/raft, which are not in this repository: a folder with `quorum` and `confchange`.
+    /// The test files of etcd-io/raft, which are not in this repository: a directory with `quorum` and `confchange`.
     static let foreignFolder = ProcessInfo.processInfo.environment["RAFT_TESTDATA"]
     static let needsForeignFolder = ConditionTrait.enabled(if: foreignFolder != nil, "RAFT_TESTDATA is not set")
 
@@ -44,20 +44,24 @@ enum DataFile {
                 position += 1
                 continue
             }
+
             var item = DataCase(
                 line: position + 1, command: "", arguments: [], text: String(line), input: "", expected: "")
             (item.command, item.arguments) = parse(line)
             position += 1
+
             var input: [Substring] = []
             while position < lines.count, lines[position] != "----" {
                 input.append(lines[position])
                 position += 1
             }
+
             position += 1
             while position < lines.count, !lines[position].isEmpty {
                 item.expected += lines[position] + "\n"
                 position += 1
             }
+
             item.input = input.joined(separator: "\n")
             cases.append(item)
         }
@@ -72,12 +76,15 @@ enum DataFile {
         for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
             if line.isEmpty { isOutput = false }
             if isOutput { continue }
+
             result += line + "\n"
             guard line == "----" else { continue }
+
             isOutput = true
             result += outputs[next]
             next += 1
         }
+
         while result.hasSuffix("\n\n") { result.removeLast() }
         return result
     }
@@ -89,6 +96,7 @@ enum DataFile {
         let same = zip(lines[0], lines[1]).prefix { $0 == $1 }.count
         let sameAtEnd = zip(lines[0].reversed(), lines[1].reversed()).prefix { $0 == $1 }.count
         let end = min(sameAtEnd, shorter - same)
+
         func marked(_ mark: String, _ lines: some Sequence<Substring>) -> String {
             lines.map { "\(mark) \($0)\n" }.joined()
         }
@@ -110,6 +118,7 @@ enum DataFile {
             default: words[words.count - 1].append(character)
             }
         }
+
         let arguments = words.dropFirst().filter { !$0.isEmpty }.map { word in
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             return (name: String(parts[0]), value: parts.count > 1 ? String(parts[1]) : "")

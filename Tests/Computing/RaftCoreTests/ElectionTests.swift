@@ -15,6 +15,7 @@ import Testing
             }
             timeouts.insert(ticks)
         }
+
         #expect(timeouts == Set(10..<20))
     }
 
@@ -23,12 +24,15 @@ import Testing
     @Test func t38_candidatesAskOnceTheirVoteIsDurable() {
         let options = RaftConfiguration(id: MemberID(1), preVote: false)
         let node = TestNode(options: options, disk: threeVoterDisk(), seed: 1)
+
         node.raft.campaign()
         node.takeReady()
         #expect(node.outgoing.isEmpty)
+
         node.run()
         #expect(node.outgoing.map(\.message.type) == [.vote, .vote])
-        #expect(node.disk.hardState.vote == MemberID(1) && node.disk.hardState.term == Term(1))
+        #expect(node.disk.hardState.vote == MemberID(1))
+        #expect(node.disk.hardState.term == Term(1))
     }
 
     private func threeVoterDisk() -> TestDisk {
@@ -40,6 +44,7 @@ import Testing
     @Test(arguments: [1, 2, 3, 5, 7]) func p52_majorityElects(_ voters: Int) {
         let cluster = TestCluster(voters: voters)
         cluster.elect(1)
+
         #expect(cluster.leaders == [1])
         for node in cluster.nodes {
             #expect(node.raft.term == Term(1))
@@ -55,26 +60,33 @@ import Testing
             $0.preVote = preVote
             $0.firstTermStep = 1000 * $0.id.rawValue
         }
+
         // The first campaign fails. The retry asks for the same term with pre-vote, and for the next term without.
         cluster.partition([1], [2, 3])
         cluster.elect(1)
         #expect(cluster[1].raft.term == Term(preVote ? 1 : 1001))
+
         cluster.heal()
         cluster.elect(1)
         #expect(cluster.leaders == [1])
         #expect(cluster.nodes.allSatisfy { $0.raft.term == Term(preVote ? 1001 : 1002) })
+
         cluster[1].raft.transferLeadership(to: MemberID(2))
         cluster.settle()
-        #expect(cluster.leaders == [2] && cluster[2].raft.term == Term(preVote ? 3001 : 3002))
+        #expect(cluster.leaders == [2])
+        #expect(cluster[2].raft.term == Term(preVote ? 3001 : 3002))
+
         cluster[2].raft.transferLeadership(to: MemberID(1))
         cluster.settle()
-        #expect(cluster.leaders == [1] && cluster[1].raft.term == Term(preVote ? 3002 : 3003))
+        #expect(cluster.leaders == [1])
+        #expect(cluster[1].raft.term == Term(preVote ? 3002 : 3003))
         #expect(cluster.errors.isEmpty)
     }
 
     @Test func p52_minorityDoesNotElect() {
         let cluster = TestCluster(voters: 5) { $0.preVote = false }
         cluster.partition([1, 2], [3, 4, 5])
+
         cluster.elect(1)
         #expect(cluster.leaders == [])
         #expect(cluster[1].raft.role == .candidate)
@@ -89,6 +101,7 @@ import Testing
             defer { node.outgoing = [] }
             return try #require(node.outgoing.last?.message)
         }
+
         #expect(try ask(2).reject == false)
         #expect(try ask(3).reject)
         #expect(try ask(2).reject == false)
@@ -100,6 +113,7 @@ import Testing
         try node.step(Envelope(message: Message(type: .vote, to: MemberID(1), from: MemberID(2), term: Term(3))))
         node.takeReady()
         #expect(node.outgoing.isEmpty)
+
         node.finishWrites(1)
         #expect(node.outgoing.map(\.message.type) == [.voteResponse])
     }
@@ -108,8 +122,10 @@ import Testing
         let node = TestNode(options: RaftConfiguration(id: MemberID(1)), disk: threeVoterDisk(), seed: 1)
         try node.step(Envelope(message: Message(type: .vote, to: MemberID(1), from: MemberID(2), term: Term(3))))
         node.run()
+
         node.crash(survivors: 0)
         node.restart(keepAll: true, seed: 2)
+
         try node.step(Envelope(message: Message(type: .vote, to: MemberID(1), from: MemberID(3), term: Term(3))))
         node.run()
         #expect(node.outgoing.map(\.message.reject) == [true])
@@ -121,6 +137,7 @@ import Testing
         cluster.elect(1)
         cluster.elect(2)
         #expect(cluster[1].raft.role == .candidate)
+
         cluster.heal()
         cluster.tick([2])
         #expect(cluster[1].raft.role == .follower)
@@ -130,11 +147,13 @@ import Testing
     @Test func p51_staleTermIsRefusedAndNewerTermFollowed() {
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
+
         cluster.partition([1], [2, 3])
         cluster.tick([2, 3], times: 40)
         let newLeader = cluster.leaders.last { $0 != 1 }
         #expect(newLeader != nil)
         #expect(cluster.leaders.contains(1))
+
         cluster.heal()
         cluster.tick([1])
         #expect(cluster.leaders == [newLeader])
@@ -155,10 +174,12 @@ import Testing
     @Test func t96_preVoteKeepsAnIsolatedMemberFromRaisingTheTerm() {
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
+
         cluster.partition([1, 2], [3])
         cluster.tick(times: 60)
         #expect(cluster[3].raft.term == Term(1))
         #expect(cluster[3].raft.role == .preCandidate)
+
         cluster.heal()
         cluster.tick(times: 3)
         #expect(cluster.leaders == [1])
@@ -172,8 +193,9 @@ import Testing
         cluster.elect(2)
         #expect(cluster.leaders == [1])
         #expect(cluster[3].raft.term == Term(1))
-        // The leader learns the new term from the candidate's answer. A member that has forgotten its leader grants its
-        // vote.
+
+        // The leader learns the new term from the candidate's response. A member that has forgotten its leader grants
+        // its vote.
         cluster[3].raft.forgetLeader()
         cluster.tick([1], times: 2)
         cluster.elect(2)
@@ -184,8 +206,10 @@ import Testing
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
         cluster.partition([1], [2, 3])
+
         cluster.tick([1], times: 9)
         #expect(cluster.leaders == [1])
+
         cluster.tick([1], times: 11)
         #expect(cluster.leaders == [])
     }
@@ -193,6 +217,7 @@ import Testing
     @Test func leaderWithAQuorumStays() {
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
+
         cluster.partition([1, 2], [3])
         cluster.tick([1, 2], times: 50)
         #expect(cluster.leaders == [1])
@@ -203,9 +228,11 @@ import Testing
             options: RaftConfiguration(id: MemberID(1), preVote: false), disk: threeVoterDisk(), seed: 1)
         node.raft.campaign()
         node.takeReady()
+
         try node.step(
             Envelope(message: Message(type: .voteResponse, to: MemberID(1), from: MemberID(2), term: Term(1))))
         #expect(node.raft.role == .candidate)
+
         node.finishWrites(1)
         #expect(node.raft.role == .leader)
     }
@@ -216,6 +243,7 @@ import Testing
         let node = TestNode(options: RaftConfiguration(id: MemberID(1), preVote: false), disk: disk, seed: 1)
         node.raft.campaign()
         node.run()
+
         for _ in 0..<3 {
             try node.step(
                 Envelope(message: Message(type: .voteResponse, to: MemberID(1), from: MemberID(2), term: Term(1))))
@@ -228,6 +256,7 @@ import Testing
             options: RaftConfiguration(id: MemberID(1), preVote: false), disk: threeVoterDisk(), seed: 1)
         node.raft.campaign()
         node.run()
+
         for id in 7...9 as ClosedRange<UInt64> {
             try node.step(
                 Envelope(message: Message(type: .voteResponse, to: MemberID(1), from: MemberID(id), term: Term(1))))
@@ -246,6 +275,7 @@ import Testing
     @Test func noCampaignWithUnappliedMembershipChange() throws {
         let cluster = TestCluster(voters: 2, spares: 1)
         cluster.elect(1)
+
         // Member 2 knows that the change is committed but does not apply it.
         let change = ConfigurationChange([.init(.addLearner, MemberID(3))])
         try cluster[1].raft.proposeConfigurationChange(
@@ -263,8 +293,10 @@ import Testing
         }
         #expect(cluster[2].raft.commit == LogIndex(2))
         #expect(cluster[2].raft.applied < LogIndex(2))
+
         cluster[2].raft.campaign()
         #expect(cluster[2].raft.role == .follower)
+
         while cluster[2].raft.hasReady { cluster[2].takeReady() }
         cluster[2].apply(9)
         cluster[2].raft.campaign()

@@ -11,6 +11,7 @@ import Testing
         var terms = TermRuns(first: LogIndex(1))
         var model: [Entry] = []
         var term = 1 as UInt64
+
         for _ in 0..<300 {
             let end = window.end
             switch random.next(in: 0..<5) {
@@ -40,9 +41,12 @@ import Testing
                 model.removeAll { $0.index <= index }
             default: checkReads(window, terms, model, &random)
             }
+
             #expect(window.count == model.count)
             #expect(window.bytes == model.reduce(0) { $0 + $1.sizeBytes })
-            #expect(terms.isConsistent && terms.first == window.first && terms.end == window.end)
+            #expect(terms.isConsistent)
+            #expect(terms.first == window.first)
+            #expect(terms.end == window.end)
         }
     }
 
@@ -52,6 +56,7 @@ import Testing
             #expect(terms.term(at: entry.index) == entry.term)
         }
         #expect(terms.term(at: window.end) == nil)
+
         guard let first = model.first, let last = model.last else { return }
         let from = model[random.next(in: 0..<model.count)].index
         let bytesMax = random.next(in: 1..<200)
@@ -63,6 +68,7 @@ import Testing
             expected.append(entry)
         }
         #expect(window.entries(from: from, to: window.end, bytesMax: bytesMax) == expected)
+
         let bound = Term(UInt64(random.next(in: Int(first.term.rawValue)..<Int(last.term.rawValue) + 2)))
         let found = terms.lastIndex(notAfter: from, termAtMost: bound)
         #expect(found == model.last { $0.index <= from && $0.term <= bound }?.index)
@@ -73,6 +79,7 @@ import Testing
         var inflights = Inflights(messagesMax: 8, bytesMax: 100)
         var model: [(last: LogIndex, bytes: Int)] = []
         var last = LogIndex(0)
+
         for _ in 0..<300 {
             if random.chance(oneIn: 2), !inflights.isFull {
                 last = last.advanced(by: random.next(in: 1..<4))
@@ -84,6 +91,7 @@ import Testing
                 inflights.free(through: index)
                 model.removeAll { $0.last <= index }
             }
+
             let bytes = model.reduce(0) { $0 + $1.bytes }
             #expect(inflights.count == model.count)
             #expect(inflights.bytes == bytes)

@@ -19,18 +19,22 @@ import Testing
         let outgoing = joint == "zero" ? [] : members(joint)
         var order: [MemberID] = []
         for id in ids + outgoing where !order.contains(id) { order.append(id) }
+
         let values = (item.argument("idx") ?? item.argument("votes") ?? "").split(separator: ",").map(String.init)
         try #require(values.count == order.count)
         let known = Dictionary(uniqueKeysWithValues: zip(order, values).filter { $0.1 != "_" })
+
         let majority = MajorityQuorum(ids)
         let quorum = JointQuorum(incoming: majority, outgoing: MajorityQuorum(outgoing))
         let swapped = JointQuorum(incoming: quorum.outgoing, outgoing: quorum.incoming)
+
         if item.command == "vote" {
             let vote: (MemberID) -> Bool? = { known[$0].map { $0 == "y" } }
             let result = joint == nil ? majority.result(vote) : quorum.result(vote)
             #expect(result == swapped.result(vote))
             return [.won: "VoteWon\n", .lost: "VoteLost\n", .pending: "VotePending\n"][result]!
         }
+
         try #require(item.command == "committed")
         let acknowledged: (MemberID) -> UInt64? = { known[$0].flatMap(UInt64.init) }
         let index = joint == nil ? majority.committed(acknowledged) : quorum.committed(acknowledged)
@@ -46,6 +50,7 @@ import Testing
     /// Draws a bar for each voter. Its length is the number of voters with a smaller index.
     private func describe(_ members: [MemberID], _ acknowledged: (MemberID) -> UInt64?) -> String {
         if members.isEmpty { return "<empty majority quorum>" }
+
         let pad = String(repeating: " ", count: members.count)
         var text = pad + "    idx\n"
         for member in members {
@@ -66,7 +71,8 @@ import Testing
     @Test("a joint quorum decides only what both of its majorities decide")
     func joint() {
         let sets = (0..<16).map { bits in (0..<4).filter { bits >> $0 & 1 == 1 }.map { MemberID(UInt64($0 + 1)) } }
-        // Each of four members has one of three answers: none, no or index 1, yes or index 2.
+
+        // Each of four members has one of three responses: none, no or index 1, yes or index 2.
         for answers in 0..<81 {
             func answer(_ member: MemberID) -> Int { answers / [1, 3, 9, 27][Int(member.rawValue) - 1] % 3 }
             for (incoming, outgoing) in sets.flatMap({ one in sets.map { (one, $0) } }) {
@@ -74,10 +80,17 @@ import Testing
                 func bothHave(_ holds: (Int) -> Bool) -> Bool {
                     halves.allSatisfy { half in 2 * half.count { holds(answer($0)) } > half.count }
                 }
+
                 let quorum = JointQuorum(incoming: MajorityQuorum(incoming), outgoing: MajorityQuorum(outgoing))
                 let result = quorum.result { answer($0) == 0 ? nil : answer($0) == 2 }
-                #expect(result == (bothHave { $0 == 2 } ? .won : bothHave { $0 != 1 } ? .pending : .lost))
-                let index: UInt64 = halves.isEmpty ? .max : bothHave { $0 == 2 } ? 2 : bothHave { $0 > 0 } ? 1 : 0
+                let isWon = bothHave { $0 == 2 }
+                let canBeWon = bothHave { $0 != 1 }
+                #expect(result == outcome(isWon: isWon, isLost: !canBeWon))
+
+                var index: UInt64 = 0
+                if bothHave({ $0 > 0 }) { index = 1 }
+                if isWon { index = 2 }
+                if halves.isEmpty { index = .max }
                 #expect(quorum.committed { answer($0) == 0 ? nil : UInt64(answer($0)) } == index)
             }
         }
@@ -95,16 +108,24 @@ import Testing
                 indexes[MemberID(id)] = UInt64(random.next(in: 0..<6))
                 votes[MemberID(id)] = random.chance(oneIn: 2)
             }
+
             let needed = quorum.members.count / 2 + 1
             let candidates = (0..<6 as Range<UInt64>).filter { index in
                 quorum.members.count { (indexes[$0] ?? 0) >= index } >= needed
             }
             #expect(quorum.committed { indexes[$0] } == (quorum.isEmpty ? .max : candidates.max()))
+
             let yes = quorum.members.count { votes[$0] == true }
             let no = quorum.members.count { votes[$0] == false }
             let won = quorum.isEmpty || yes >= needed
             let lost = !quorum.isEmpty && quorum.members.count - no < needed
-            #expect(quorum.result { votes[$0] } == (won ? .won : lost ? .lost : .pending))
+            #expect(quorum.result { votes[$0] } == outcome(isWon: won, isLost: lost))
         }
+    }
+
+    private func outcome(isWon: Bool, isLost: Bool) -> VoteResult {
+        if isWon { return .won }
+        if isLost { return .lost }
+        return .pending
     }
 }

@@ -30,9 +30,11 @@ import Testing
         try append(node, from: 3, term: 2, after: (1, 1), terms: [2, 2, 2])
         node.takeReady()
         #expect(node.writing.map { $0.appends.map(\.index.rawValue) } == [[1, 2, 3], [2, 3, 4]])
+
         node.finishWrites(1)
         // Only entry 1 of the current log is durable.
         #expect(node.raft.durableIndex == LogIndex(1))
+
         node.finishWrites(1)
         #expect(node.raft.durableIndex == LogIndex(4))
     }
@@ -48,11 +50,14 @@ import Testing
         node.takeReady()
         try append(node, from: 1, term: 3, after: (0, 0), terms: [1, 1, 3], commit: 3)
         node.takeReady()
+
         node.finishWrites(1)
         #expect(node.raft.durableIndex == .zero)
         #expect(node.raft.ready().committed.isEmpty)
+
         node.finishWrites(1)
         #expect(node.raft.durableIndex == .zero)
+
         node.finishWrites(1)
         #expect(node.raft.durableIndex == LogIndex(3))
         #expect(node.raft.ready().committed.map(\.term.rawValue) == [1, 1, 3])
@@ -62,6 +67,7 @@ import Testing
         let node = follower()
         try append(node, term: 1, after: (0, 0), terms: [1, 1, 1])
         try append(node, from: 3, term: 2, after: (1, 1), terms: [2])
+
         node.takeReady()
         #expect(node.writing[0].appends.map(\.term.rawValue) == [1, 2])
     }
@@ -73,6 +79,7 @@ import Testing
             node.takeReady()
         }
         #expect(node.writing.count == 5)
+
         node.finishWrites(5)
         #expect(node.raft.durableIndex == LogIndex(5))
         #expect(node.outgoing.map(\.message.index.rawValue) == [1, 2, 3, 4, 5])
@@ -82,6 +89,7 @@ import Testing
         let node = follower()
         try append(node, term: 1, after: (0, 0), terms: [1])
         node.run()
+
         try append(node, term: 1, after: (1, 1), terms: [], commit: 1)
         let ready = node.raft.ready()
         #expect(!ready.needsAppend)
@@ -96,11 +104,14 @@ import Testing
             #expect(throws: error) { try node.step(Envelope(message: message)) }
         }
         let entry = Entry(term: Term(5), index: LogIndex(9))
+
         refuses(Message(type: .append, to: MemberID(1), from: MemberID(3), term: Term(1)), .misaddressed)
         refuses(Message(type: .append, to: MemberID(2), from: MemberID(2), term: Term(1)), .misaddressed)
         refuses(Message(type: .append, to: MemberID(2), term: Term(1)), .misaddressed)
+
         refuses(Message(type: .heartbeat, to: MemberID(2), from: MemberID(1)), .malformed(.heartbeat))
         refuses(Message(type: .snapshot, to: MemberID(2), from: MemberID(1), term: Term(1)), .malformed(.snapshot))
+
         refuses(
             Message(
                 type: .append, to: MemberID(2), from: MemberID(1), term: Term(5), index: LogIndex(3), entries: [entry]),
@@ -112,6 +123,7 @@ import Testing
             .malformed(.append))
         refuses(
             Message(type: .propose, to: MemberID(2), from: MemberID(1), entries: [entry]), .malformed(.propose))
+
         #expect(node.raft.lastIndex == LogIndex(3))
     }
 
@@ -127,6 +139,7 @@ import Testing
         let node = follower(log: [1, 1, 1, 1])
         try append(node, term: 2, after: (1, 1), terms: [], commit: 4)
         #expect(node.raft.commit == LogIndex(1))
+
         try append(node, term: 2, after: (1, 1), terms: [1], commit: 4)
         #expect(node.raft.commit == LogIndex(2))
     }
@@ -135,6 +148,7 @@ import Testing
         let node = follower()
         try append(node, term: 1, after: (0, 0), terms: [1, 1], commit: 2)
         node.run()
+
         #expect(throws: RaftError.contradictsCommitted(LogIndex(2))) {
             try append(node, from: 3, term: 2, after: (2, 2), terms: [2])
         }
@@ -142,7 +156,8 @@ import Testing
             try append(node, from: 3, term: 2, after: (0, 0), terms: [2, 2, 2])
         }
         #expect(node.raft.lastIndex == LogIndex(2))
-        // For entries that are already committed the answer has the commit index.
+
+        // For entries that are already committed, the response contains the commit index.
         try append(node, from: 3, term: 2, after: (0, 0), terms: [1])
         node.run()
         #expect(node.outgoing.last?.message.index == LogIndex(2))
@@ -160,9 +175,11 @@ import Testing
     @Test func acknowledgementBeyondTheLogIsRefused() throws {
         let cluster = TestCluster(voters: 3)
         cluster.elect(1)
+
         let lie = Message(
             type: .appendResponse, to: MemberID(1), from: MemberID(2), term: Term(1), index: LogIndex(99))
         #expect(throws: RaftError.malformed(.appendResponse)) { try cluster[1].step(Envelope(message: lie)) }
+
         let stranger = Message(
             type: .appendResponse, to: MemberID(1), from: MemberID(9), term: Term(1), index: LogIndex(1))
         #expect(throws: RaftError.unknownSender(MemberID(9))) { try cluster[1].step(Envelope(message: stranger)) }
@@ -176,6 +193,7 @@ import Testing
         disk.image.configuration = ConfigurationState(voters: [MemberID(1)], learners: [MemberID(2)])
         disk.hardState.term = Term(1)
         let node = TestNode(options: RaftConfiguration(id: MemberID(1)), disk: disk, seed: 1)
+
         // An append from an older leader is being written when the campaign begins.
         let entry = Entry(term: Term(1), index: LogIndex(1))
         try node.step(
@@ -186,8 +204,10 @@ import Testing
         node.raft.campaign()
         node.takeReady()
         #expect(node.raft.role == .candidate)
+
         node.finishWrites(1)
         #expect(node.raft.role == .candidate)
+
         node.finishWrites(1)
         #expect(node.raft.role == .leader)
     }

@@ -27,6 +27,7 @@ import Testing
         cluster.tick([2, 3], times: 200)
         #expect(cluster[2].raft.role != .leader)
         #expect(!cluster.delivered.contains { $0.from == MemberID(3) && $0.type == .preVote })
+
         cluster[3].raft.abandonRecovery()
         cluster.tick([2, 3], times: 200)
         #expect(cluster[2].raft.role == .leader)
@@ -36,11 +37,15 @@ import Testing
         let cluster = afterLoss()
         let commit = cluster[1].raft.commit
         cluster.tick(times: 3)
+
         cluster.propose(1, "new")
         try cluster[1].raft.readIndex(context: 1)
         cluster.tick(times: 2)
         #expect(cluster[3].raft.lastIndex == cluster[1].raft.lastIndex)
-        #expect(cluster[1].raft.commit == commit && cluster[1].readStates.isEmpty && cluster[3].raft.isRecovering)
+        #expect(cluster[1].raft.commit == commit)
+        #expect(cluster[1].readStates.isEmpty)
+        #expect(cluster[3].raft.isRecovering == true)
+
         cluster.tick(times: 30)
         #expect(cluster.leaders.isEmpty)
     }
@@ -48,12 +53,16 @@ import Testing
     @Test func theRecoveryEndsWithTheFenceDespiteALateAcknowledgement() throws {
         let cluster = afterLoss()
         let late = try #require(cluster.delivered.last { $0.from == MemberID(3) && $0.type == .appendResponse })
+
         cluster.filter = { $0.type != .append }
         cluster.tick(times: 2)
         try cluster[1].step(Envelope(message: late))
+
         cluster.heal()
         cluster.tick(times: 5)
-        #expect(!cluster[3].raft.isRecovering && cluster.errors.isEmpty)
+        #expect(cluster[3].raft.isRecovering == false)
+        #expect(cluster.errors.isEmpty)
+
         cluster.partition([1, 3])
         cluster.propose(1, "new")
         #expect(cluster[1].raft.commit == cluster[1].raft.lastIndex)
@@ -65,10 +74,12 @@ import Testing
         cluster.propose(1, "acknowledged")
         cluster.partition([1])
         cluster.tick(times: 30)
+
         wipe(2, in: cluster)
         cluster[1].raft.isPairSettled = isSettled
         cluster.heal()
         cluster.tick(times: 100)
+
         #expect(cluster[2].raft.isRecovering != isSettled)
         #expect((cluster[1].raft.role == .leader) == isSettled)
     }
@@ -81,9 +92,11 @@ import Testing
         cluster.tick(times: 2)
         cluster.partition([1])
         cluster.tick(times: 30)
+
         wipe(2, in: cluster, wasEmpty: wasEmpty)
         if partnerRestarts { cluster.nodes[0] = TestNode(options: cluster[1].options, disk: cluster[1].disk, seed: 1) }
         cluster[1].raft.isPairSettled = true
+
         cluster.heal()
         cluster.tick(times: 100)
         #expect(cluster[2].raft.isRecovering == (wasEmpty && partnerRestarts))
@@ -93,9 +106,11 @@ import Testing
         let cluster = afterLoss()
         cluster[3].raft.abandonRecovery()
         cluster[3].raft.candidateLastMin = cluster[1].raft.last
+
         cluster.partition([2, 3])
         cluster.tick([2, 3], times: 200)
-        #expect(cluster[2].raft.role != .leader && cluster[3].raft.role == .follower)
+        #expect(cluster[2].raft.role != .leader)
+        #expect(cluster[3].raft.role == .follower)
     }
 
     @Test func aRefusedCandidateWaitsForTheNewerElection() throws {
@@ -105,9 +120,11 @@ import Testing
         node.takeReady()
         for _ in 0..<40 { node.raft.tick() }
         node.run()
+
         let refusal = Message(type: .voteResponse, to: node.id, from: MemberID(2), term: Term(2), reject: true)
         try node.step(Envelope(message: refusal))
         for _ in 0..<40 { node.raft.tick() }
-        #expect(node.raft.role == .follower && node.raft.term == Term(2))
+        #expect(node.raft.role == .follower)
+        #expect(node.raft.term == Term(2))
     }
 }

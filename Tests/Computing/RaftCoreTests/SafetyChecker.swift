@@ -4,7 +4,7 @@ import MartletStateSearch
 
 /// Checks the properties of figure 3 of the paper, for all members and over the whole run.
 struct SafetyChecker: Hashable {
-    /// The last entry in the snapshot of the founding members.
+    /// The last entry in the snapshot of the initial members.
     static let foundation = EntryID(term: Term(1), index: LogIndex(1))
 
     private struct Commit: Hashable {
@@ -22,7 +22,7 @@ struct SafetyChecker: Hashable {
     var committedMax: LogIndex { committed.last?.entry.index ?? .zero }
     var leadersCount: Int { leaders.count }
 
-    /// - Parameter foundation: the entry before the founding members' logs; `.zero` for members without a snapshot.
+    /// - Parameter foundation: the entry before the initial members' logs; `.zero` for members without a snapshot.
     init(foundation: EntryID = SafetyChecker.foundation) {
         if foundation != .zero {
             committed = [Commit(entry: Entry(term: foundation.term, index: foundation.index), term: foundation.term)]
@@ -125,7 +125,11 @@ struct SafetyChecker: Hashable {
 
     /// Checks log matching, and stops the process at a violation.
     static func checkLogMatching(_ nodes: [TestNode], _ label: String) {
-        do { try checkLogMatching(nodes) } catch { invariantFailed("\(error): \(label)") }
+        do {
+            try checkLogMatching(nodes)
+        } catch {
+            invariantFailed("\(error): \(label)")
+        }
     }
 
     /// Checks log matching: two logs with the same term at an index are equal up to that index.

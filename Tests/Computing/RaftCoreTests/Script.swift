@@ -35,6 +35,7 @@ struct Script {
             cluster = try Script.makeCluster(arguments)
             return ""
         }
+
         guard let cluster else { throw ScriptError(description: "the first command is not `cluster`") }
         cluster.label = label
         cluster.showsMessages = ["deliver", "lose"].contains(command)
@@ -42,6 +43,7 @@ struct Script {
             try Script.runMember(cluster, command, arguments) || Script.runNetwork(cluster, command, arguments)
             || Script.show(cluster, command)
         if !isKnown { throw ScriptError(description: "no command `\(command)`") }
+
         cluster.checkAll()
         defer { cluster.trace = "" }
         return cluster.trace
@@ -77,6 +79,7 @@ struct Script {
         var options = RaftConfiguration(id: MemberID(1))
         var learners = 0
         var spares = 0
+
         for (name, value) in arguments.dropFirst() {
             switch name {
             case "learners": learners = Int(try number(value))
@@ -93,6 +96,7 @@ struct Script {
             default: throw ScriptError(description: "no option `\(name)`")
             }
         }
+
         guard voters > 0 else { throw ScriptError(description: "a cluster has voters") }
         return ScriptCluster(voters: voters, learners: learners, spares: spares, options: options)
     }
@@ -103,11 +107,14 @@ struct Script {
         _ cluster: ScriptCluster, _ command: String, _ arguments: Arguments
     ) throws -> Bool {
         if try runDisk(cluster, command, arguments) || ask(cluster, command, arguments) { return true }
+
         switch command {
         case "tick":
             let times = try count(arguments, 1, default: 1)
             let nodes = arguments.first?.name == "all" ? cluster.nodes : [try node(cluster, arguments)]
-            for _ in 0..<times { for node in nodes where node.isUp { cluster.act(node) { $0.raft.tick() } } }
+            for _ in 0..<times {
+                for node in nodes where node.isUp { cluster.act(node) { $0.raft.tick() } }
+            }
         case "timeout": cluster.tickUntilCampaign(try node(cluster, arguments))
         case "campaign": cluster.act(try node(cluster, arguments)) { $0.raft.campaign() }
         case "forget": cluster.act(try node(cluster, arguments)) { $0.raft.forgetLeader() }
@@ -139,6 +146,7 @@ struct Script {
     private static func runDisk(_ cluster: ScriptCluster, _ command: String, _ arguments: Arguments) throws -> Bool {
         let kinds = ["slow", "fast", "persist", "hold", "release", "apply", "compact", "evict", "busy", "free"]
         guard kinds.contains(command) else { return false }
+
         let node = try Script.node(cluster, arguments)
         let count = try Script.count(arguments, 1, default: Int.max)
         switch command {
@@ -166,6 +174,7 @@ struct Script {
         guard ["propose", "change", "read"].contains(command) else { return false }
         let node = try Script.node(cluster, arguments)
         guard node.isUp else { throw ScriptError(description: "member \(node.id.rawValue) is down") }
+
         var answer = ""
         switch command {
         case "propose":
@@ -189,10 +198,13 @@ struct Script {
             }
         default:
             let context = UInt64(try count(arguments, 1, default: 0))
-            do throws(ReadIndexError) { try node.raft.readIndex(context: context) } catch {
+            do throws(ReadIndexError) {
+                try node.raft.readIndex(context: context)
+            } catch {
                 answer = "refused: \(error)"
             }
         }
+
         if !answer.isEmpty { cluster.trace += answer + "\n" }
         cluster.work(node)
         return true
@@ -205,6 +217,7 @@ struct Script {
         let steps: [String: ConfigurationChange.Step] = [
             "voter": .addVoter, "learner": .addLearner, "remove": .removeMember, "update": .updateMember,
         ]
+
         var change = ConfigurationChange([])
         for (name, value) in arguments {
             if let step = steps[name] {
@@ -271,13 +284,13 @@ struct Script {
                 links += [(id, nil), (nil, id)]
             }
         }
+
         return { message in
-            (types.isEmpty || types.contains(message.type))
-                && (links.isEmpty
-                    || links.contains { link in
-                        (link.from ?? message.from.rawValue) == message.from.rawValue
-                            && (link.to ?? message.to.rawValue) == message.to.rawValue
-                    })
+            let isOnLink = links.contains { link in
+                (link.from ?? message.from.rawValue) == message.from.rawValue
+                    && (link.to ?? message.to.rawValue) == message.to.rawValue
+            }
+            return (types.isEmpty || types.contains(message.type)) && (links.isEmpty || isOnLink)
         }
     }
 

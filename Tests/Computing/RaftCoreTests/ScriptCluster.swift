@@ -33,14 +33,15 @@ final class ScriptCluster {
     private var restarts: UInt64 = 0
 
     /// The members 1 to `voters` are voters, the next `learners` are learners, and `spares` more belong to no
-    /// configuration yet. No log entry has the founding configuration. If members may join, the founders' logs start
-    /// after a snapshot with that configuration.
+    /// configuration yet. No log entry contains the initial configuration. If members may join, the initial members'
+    /// logs start after a snapshot with that configuration.
     init(voters: Int, learners: Int, spares: Int, options: RaftConfiguration) {
         let ids = (1...UInt64(voters + learners + spares)).map { MemberID($0) }
         let founders = ConfigurationState(
             voters: Array(ids.prefix(voters)), learners: Array(ids.dropFirst(voters).prefix(learners)))
         let start = spares == 0 ? EntryID.zero : SafetyChecker.foundation
         checker = SafetyChecker(foundation: start)
+
         nodes = ids.enumerated().map { position, id in
             var options = options
             options.id = id
@@ -74,6 +75,7 @@ final class ScriptCluster {
             Entry(term: Term(term), index: LogIndex(UInt64(offset + 1)))
         }
         node.disk.hardState.term = Term(max(term, terms.last ?? 0))
+
         node.restart(keepAll: true, seed: node.id.rawValue)
         views[Int(node.id.rawValue) - 1] = ScriptCluster.view(node)
     }
@@ -88,12 +90,15 @@ final class ScriptCluster {
     /// Advances the time until the member campaigns, for at most two election timeouts.
     func tickUntilCampaign(_ node: TestNode) {
         guard node.isUp else { return tell(node, "is down") }
+
         for _ in 0..<2 * node.options.electionTicks {
-            let before = (ScriptCluster.view(node), network.count)
+            let viewBefore = ScriptCluster.view(node)
+            let messagesBefore = network.count
             node.raft.tick()
             work(node)
-            let asks = network.dropFirst(before.1).contains { [.vote, .preVote].contains($0.message.type) }
-            if asks || before.0 != ScriptCluster.view(node) { return }
+
+            let asks = network.dropFirst(messagesBefore).contains { [.vote, .preVote].contains($0.message.type) }
+            if asks || viewBefore != ScriptCluster.view(node) { return }
         }
         tell(node, "does not campaign")
     }
@@ -127,6 +132,7 @@ final class ScriptCluster {
             } else if heldAppliers.contains(node.id.rawValue) || slowDisks.contains(node.id.rawValue) {
                 tell(node, "applies \(Describe.entry(entry))")
             }
+
             // Applying a membership change may commit entries, or end leadership.
             check(node)
             note(node)
@@ -149,23 +155,28 @@ final class ScriptCluster {
     /// Does all pending work of a member, except for the parts that the script delays.
     func work(_ node: TestNode) {
         guard node.isUp else { return }
+
         let id = node.id.rawValue
         check(node)
         note(node)
+
         var isDone = false
         while !isDone {
             isDone = true
             network += node.outgoing
             node.outgoing = []
+
             if node.raft.hasReady {
                 takeReady(node)
                 isDone = false
             }
+
             if !slowDisks.contains(id), !node.writing.isEmpty {
                 finishWrites(node, node.writing.count)
                 isDone = false
             }
             note(node)
+
             if !heldAppliers.contains(id), !node.applying.isEmpty {
                 apply(node, node.applying.count)
                 isDone = false
@@ -179,6 +190,7 @@ final class ScriptCluster {
         if slowDisks.contains(node.id.rawValue), node.writing.count > before, let ready = node.writing.last {
             if ready.needsAppend { tell(node, "writes \(Describe.write(ready))") }
         }
+
         for state in node.readStates { tell(node, "read \(state.context) at \(state.index.rawValue)") }
         for context in node.abortedReads { tell(node, "read \(context) aborted") }
         node.readStates = []
@@ -189,9 +201,11 @@ final class ScriptCluster {
     /// Records the changes of a member since the last call.
     private func note(_ node: TestNode) {
         let position = Int(node.id.rawValue) - 1
-        let (before, now) = (views[position], ScriptCluster.view(node))
+        let before = views[position]
+        let now = ScriptCluster.view(node)
         if before == now { return }
         views[position] = now
+
         var parts: [String] = []
         if (before.role, before.term, before.leader) != (now.role, now.term, now.leader) {
             parts.append(Describe.role(node))
@@ -262,14 +276,17 @@ final class ScriptCluster {
         let message = envelope.message
         let receiver = nodes.first { $0.id == message.to && $0.isUp }
         guard let receiver, !cuts.contains(where: { $0(message) }) else { return lose(envelope) }
+
         if showsMessages { trace += Describe.message(message) + "\n" }
         reportSnapshot(envelope, succeeded: true)
+
         let installs = receiver.disk.installs
         do throws(RaftError) {
             try receiver.step(envelope)
         } catch {
             tell(receiver, "drops it: \(Describe.error(error))")
         }
+
         note(receiver)
         if receiver.disk.installs > installs {
             tell(receiver, "installs the snapshot \(Describe.entry(receiver.image.last))")

@@ -22,6 +22,7 @@ enum Describe {
 
     static func change(_ change: ConfigurationChange) -> String {
         if change.leavesJoint { return "(leave joint)" }
+
         let words = change.changes.map { single in
             let step =
                 switch single.step {
@@ -39,6 +40,7 @@ enum Describe {
         func list(_ members: [MemberID]) -> String {
             "(" + members.map { "\($0.rawValue)" }.joined(separator: " ") + ")"
         }
+
         var text = list(state.voters)
         if state.isJoint { text += "&&" + list(state.votersOutgoing) }
         if !state.learners.isEmpty { text += " learners " + list(state.learners) }
@@ -119,11 +121,13 @@ enum Describe {
     static func status(_ node: TestNode) -> String {
         let id = node.id.rawValue
         guard node.isUp else { return "\(id): down\n" }
+
         let raft = "\(id): \(role(node)), log \(node.raft.firstIndex.rawValue)...\(node.raft.lastIndex.rawValue)"
         var text = raft + ", commit \(node.raft.commit.rawValue), applied \(node.raft.applied.rawValue)"
         if node.raft.durableIndex != node.raft.lastIndex { text += ", durable \(node.raft.durableIndex.rawValue)" }
         if node.raft.transferTarget != .none { text += ", hands over to \(node.raft.transferTarget.rawValue)" }
         text += "\n"
+
         guard node.raft.role == .leader else { return text }
         for (member, progress) in node.raft.progress where member != node.id {
             text += "   to \(member.rawValue): \(describe(progress))\n"
@@ -146,6 +150,7 @@ enum Describe {
     static func log(_ node: TestNode) -> String {
         var text = "\(node.id.rawValue):"
         if node.raft.firstIndex > LogIndex(1) { text += " (\(node.raft.firstIndex.rawValue - 1) compacted)" }
+
         var index = node.raft.firstIndex
         while index <= node.raft.lastIndex {
             text += " \(node.raft.logTerm(at: index)?.rawValue ?? 0)"

@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import Testing
 
 /// Runs the script files `Data/scripts/<topic>/<name>.txt`, which describe interactions of several members.
@@ -19,8 +20,7 @@ import Testing
     @Test(arguments: names) func script(_ name: String) throws {
         let text = try DataFile.text("scripts", name)
         if ScriptTests.rewrites {
-            let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            let file = folder.appendingPathComponent("Data/scripts/\(name).txt")
+            let file = URL(fileURLWithPath: Repository.path("Tests/Computing/RaftCoreTests/Data/scripts/\(name).txt"))
             try Data(try rewritten(name, text).utf8).write(to: file)
         } else if let difference = try firstDifference(name, text) {
             Issue.record("\(difference)")
@@ -53,10 +53,13 @@ import Testing
     @Test(arguments: names) func scriptsAreWellFormed(_ name: String) throws {
         let lines = try DataFile.text("scripts", name).split(separator: "\n", omittingEmptySubsequences: false)
         try #require(lines.count > 4)
-        #expect(lines[0].hasPrefix("# ") && lines[0].hasSuffix("."))
+        #expect(lines[0].hasPrefix("# "))
+        #expect(lines[0].hasSuffix("."))
         #expect(lines.contains { $0.hasPrefix("# Source: ") })
+
         for item in DataFile.cases(in: lines.joined(separator: "\n")) {
-            #expect(!item.input.contains("\n\n") && !item.input.contains("#"), "no ---- after line \(item.line)")
+            #expect(!item.input.contains("\n\n"), "no ---- after line \(item.line)")
+            #expect(!item.input.contains("#"), "no ---- after line \(item.line)")
         }
     }
 
@@ -72,6 +75,7 @@ import Testing
               1: commits 1
 
             """
+
         let shown = try firstDifference("example", text)
         #expect(
             shown == """
@@ -84,8 +88,10 @@ import Testing
                     1: commits 1
 
                 """)
+
         #expect(throws: ScriptError.self) { try firstDifference("example", "cluster 1\nfly 1\n----\n") }
         #expect(throws: ScriptError.self) { try firstDifference("example", "tick 1\n----\n") }
+
         let right = try rewritten("example", text)
         #expect(try firstDifference("example", right) == nil)
         #expect(try rewritten("example", right) == right)

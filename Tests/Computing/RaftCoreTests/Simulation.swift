@@ -10,6 +10,7 @@ final class Simulation {
     var checker = SafetyChecker()
     var reads: [UInt64: LogIndex] = [:]
     var readsAnswered = 0
+    /// The links that are cut, each as `from << 8 | to`.
     var cut: Set<UInt64> = []
     var proposals = 0
     var isHealed = false
@@ -32,6 +33,7 @@ final class Simulation {
         random = PRNG(seed: seed)
         let voters = [1, 2, 3, 3, 3, 3, 5, 5][random.next(in: 0..<8)]
         let total = voters + random.next(in: 0..<3)
+
         lossOneIn = [1_000_000, 50, 10][random.next(in: 0..<3)]
         duplicateOneIn = [1_000_000, 20][random.next(in: 0..<2)]
         reorderOneIn = [1_000_000, 10, 2][random.next(in: 0..<3)]
@@ -40,6 +42,7 @@ final class Simulation {
         compacts = random.chance(oneIn: 2)
         redrawOneIn = [400, 1000, 3000][random.next(in: 0..<3)]
         tickWeight = [2, 4, 10][random.next(in: 0..<3)]
+
         let ids = (1...UInt64(total)).map { MemberID($0) }
         var options = RaftConfiguration(id: MemberID(1))
         options.electionTicks = [3, 5, 10][random.next(in: 0..<3)]
@@ -52,11 +55,12 @@ final class Simulation {
         options.applyBatchBytesMax = [50, 1 << 20][random.next(in: 0..<2)]
         options.applyOutstandingBytesMax = [100, 1 << 20][random.next(in: 0..<2)]
         options.uncommittedBytesMax = [20, 1 << 20][random.next(in: 0..<2)]
+
         for (position, id) in ids.enumerated() {
             options.id = id
             let disk = TestDisk()
             if position < voters {
-                // The founding membership is not a log entry. As after a restore from a backup, the log starts after a
+                // The initial membership is not a log entry. As after a restore from a backup, the log starts after a
                 // snapshot, which new members get.
                 disk.compacted = SafetyChecker.foundation
                 disk.hardState = HardState(term: disk.compacted.term, commit: disk.compacted.index)
@@ -65,6 +69,7 @@ final class Simulation {
             }
             nodes.append(TestNode(options: options, disk: disk, seed: random.next()))
         }
+
         label = """
             seed \(seed): \(voters)/\(total) members, loss 1/\(lossOneIn), duplicates 1/\(duplicateOneIn), \
             reorder 1/\(reorderOneIn), crash 1/\(crashOneIn), preVote \(options.preVote), \
@@ -74,6 +79,7 @@ final class Simulation {
 
     // MARK: Phases
 
+    /// Takes random steps, with all the faults that the seed has chosen.
     func rage(steps: Int) {
         for _ in 0..<steps {
             let position = random.next(in: 0..<nodes.count)
@@ -90,12 +96,14 @@ final class Simulation {
         defer { isHealed = false }
         for node in nodes where !node.isUp { restart(node) }
         for node in nodes { node.disk.isBusy = false }
+
         for round in 0..<600 {
             for node in nodes {
                 node.raft.tick()
                 settleOnce(node)
             }
             for _ in 0..<8 { deliverAll() }
+
             if round % 20 == 10 {
                 for node in nodes where node.raft.role == .leader {
                     _ = try? node.raft.propose([nextPayload()])
@@ -103,6 +111,7 @@ final class Simulation {
                     settleOnce(node)
                 }
             }
+
             if round > 40, hasConverged { return true }
         }
         return false
@@ -133,6 +142,7 @@ final class Simulation {
         guard let leader = nodes.filter({ $0.raft.role == .leader }).max(by: { $0.raft.term < $1.raft.term }) else {
             return false
         }
+
         let state = leader.raft.configurationState
         if state.isJoint && state.autoLeave || leader.raft.lastIndex != leader.raft.applied { return false }
         return nodes.allSatisfy { node in
@@ -170,11 +180,13 @@ final class Simulation {
             if random.chance(oneIn: 20) { restart(node) }
             return
         }
+
         if random.chance(oneIn: crashOneIn) {
             if !node.writing.isEmpty { crashesWhileWriting += 1 }
             node.crash(survivors: random.next(in: 0..<node.writing.count + 1))
             return
         }
+
         switch random.next(in: 0..<100 + tickWeight) {
         case 0..<42: deliverOne(to: node)
         case 42..<60: if node.raft.hasReady { node.takeReady() }
@@ -187,6 +199,7 @@ final class Simulation {
         case 98, 99: disturb(node)
         default: node.raft.tick()
         }
+
         check(node)
         collect(node)
     }
@@ -248,6 +261,7 @@ final class Simulation {
     private func redrawCuts() {
         cut = []
         if random.chance(oneIn: 3) { return }
+
         if random.chance(oneIn: 2) {
             // Cuts off one member, for so long that the others continue without it.
             let alone = UInt64(random.next(in: 1..<nodes.count + 1))
@@ -257,6 +271,7 @@ final class Simulation {
             }
             return
         }
+
         for a in nodes {
             for b in nodes where random.chance(oneIn: 3) { cut.insert(a.id.rawValue << 8 | b.id.rawValue) }
         }
@@ -267,22 +282,24 @@ final class Simulation {
     private func collect(_ node: TestNode) {
         for envelope in node.outgoing {
             let message = envelope.message
-            let isLost =
-                !isHealed && (random.chance(oneIn: lossOneIn) || network.count > 400)
-                || cut.contains(message.from.rawValue << 8 | message.to.rawValue)
-            if isLost {
+            let isDropped = !isHealed && (random.chance(oneIn: lossOneIn) || network.count > 400)
+            let isCut = cut.contains(message.from.rawValue << 8 | message.to.rawValue)
+            if isDropped || isCut {
                 lose(envelope)
                 continue
             }
+
             network.append(envelope)
             if random.chance(oneIn: duplicateOneIn), message.snapshot == nil { network.append(envelope) }
         }
         node.outgoing = []
+
         for state in node.readStates {
             guard let floor = reads[state.context] else { continue }
             invariant(state.index >= floor, "a read would miss what was acknowledged before it: \(label)")
             readsAnswered += 1
         }
+
         readsAborted += node.abortedReads.count
         node.readStates = []
         node.abortedReads = []
@@ -304,10 +321,12 @@ final class Simulation {
     private func deliver(_ envelope: Envelope) {
         let node = nodes[Int(envelope.message.to.rawValue) - 1]
         guard node.isUp else { return lose(envelope) }
+
         if envelope.message.type == .snapshot {
             let sender = nodes[Int(envelope.message.from.rawValue) - 1]
             sender.raft.reportSnapshot(to: node.id, succeeded: true)
         }
+
         do throws(RaftError) {
             try node.step(envelope)
         } catch {

@@ -20,11 +20,13 @@ import Testing
             let converged = simulation.heal()
             #expect(converged, "\(simulation.label)\n\(simulation.status)")
             if !converged { return }
+
             for node in simulation.nodes {
                 #expect(node.image.payloads == simulation.checker.payloads(through: node.image.last.index))
             }
             SafetyChecker.checkLogMatching(simulation.nodes, simulation.label)
         }
+
         #expect(simulation.readsAnswered > 0)
     }
 
@@ -40,22 +42,24 @@ import Testing
 
     /// The simulation really causes the intended faults.
     @Test func exercisesWhatItIsFor() {
-        var counts = [Int](repeating: 0, count: 8)
+        var counts: [String: Int] = [:]
         for seed in 0..<30 as Range<UInt64> {
             let simulation = Simulation(seed: seed)
             for _ in 0..<3 {
                 simulation.rage(steps: 3000)
                 _ = simulation.heal()
             }
-            counts[0] += simulation.nodes.reduce(0) { $0 + $1.disk.reads }
-            counts[1] += simulation.nodes.reduce(0) { $0 + $1.disk.truncations }
-            counts[2] += simulation.nodes.reduce(0) { $0 + $1.disk.installs }
-            counts[3] += simulation.crashesWhileWriting
-            counts[4] += simulation.jointSeen
-            counts[5] += simulation.readsAnswered
-            counts[6] += simulation.readsAborted
-            counts[7] += simulation.checker.leadersCount
+
+            counts["reads of evicted entries", default: 0] += simulation.nodes.reduce(0) { $0 + $1.disk.reads }
+            counts["truncations", default: 0] += simulation.nodes.reduce(0) { $0 + $1.disk.truncations }
+            counts["installed snapshots", default: 0] += simulation.nodes.reduce(0) { $0 + $1.disk.installs }
+            counts["crashes while writing", default: 0] += simulation.crashesWhileWriting
+            counts["joint configurations", default: 0] += simulation.jointSeen
+            counts["served reads", default: 0] += simulation.readsAnswered
+            counts["aborted reads", default: 0] += simulation.readsAborted
+            counts["leaders", default: 0] += simulation.checker.leadersCount
         }
-        #expect(counts.allSatisfy { $0 > 5 }, "\(counts)")
+
+        for (event, count) in counts { #expect(count > 5, "\(event)") }
     }
 }

@@ -9,6 +9,7 @@ import Testing
         let nodes = Array(cluster.nodes.prefix(syncTicks.count))
         // The sync that each disk has begun: its end, and the writes that it covers.
         var syncs = [(end: Int, writes: Int)?](repeating: nil, count: nodes.count)
+
         for tick in 0..<limit {
             for (place, node) in nodes.enumerated() {
                 node.raft.tick()
@@ -16,14 +17,15 @@ import Testing
                     node.finishWrites(sync.writes)
                     syncs[place] = nil
                 }
+
                 while node.raft.hasReady { node.takeReady() }
                 if syncs[place] == nil, !node.writing.isEmpty {
-                    syncs[place] = (
-                        tick + (node.writing.contains(where: \.mustSync) ? syncTicks[place] : 0), node.writing.count
-                    )
+                    let duration = if node.writing.contains(where: \.mustSync) { syncTicks[place] } else { 0 }
+                    syncs[place] = (end: tick + duration, writes: node.writing.count)
                 }
                 if node.raft.role == .leader, node.raft.commit > .zero { return true }
             }
+
             for node in nodes {
                 for envelope in node.outgoing { cluster.deliver(envelope) }
                 node.outgoing = []

@@ -25,9 +25,11 @@ import Testing
         let cluster = lagging(10)
         compact(cluster[1], LogIndex(8))
         #expect(cluster[1].raft.firstIndex == LogIndex(9))
+
         cluster.propose(1, "after")
         cluster.heal()
         cluster.tick([1], times: 5)
+
         #expect(cluster.delivered.count { $0.type == .snapshot } == 1)
         #expect(cluster[3].image == cluster[1].image)
         #expect(cluster[3].raft.firstIndex == LogIndex(12))
@@ -41,6 +43,7 @@ import Testing
         cluster.tick([1], times: 3)
         cluster.partition([1, 2], [3])
         for _ in 0..<5 { cluster.propose(1, "x") }
+
         // The log is compacted up to the last entry of member 3, whose term is still known.
         compact(cluster[1], LogIndex(11))
         cluster.heal()
@@ -52,9 +55,11 @@ import Testing
     @Test func failedSnapshotIsTriedAgain() {
         let cluster = lagging(5)
         compact(cluster[1], LogIndex(6))
+
         cluster.filter = { $0.type != .snapshot }
         cluster.tick([1], times: 5)
         #expect(cluster[3].raft.lastIndex == .zero)
+
         cluster.heal()
         cluster.tick([1], times: 5)
         #expect(cluster[3].image == cluster[1].image)
@@ -65,6 +70,7 @@ import Testing
         compact(cluster[1], LogIndex(6))
         cluster.filter = { !($0.type == .appendResponse && $0.index == LogIndex(6)) }
         cluster.tick([1], times: 2)
+
         cluster.heal()
         cluster.propose(1, "x")
         cluster.tick([1], times: 4)
@@ -77,11 +83,15 @@ import Testing
         let node = TestCluster(voters: 3, logs: [[], [1, 1, 1]])[2]
         let state = ConfigurationState(voters: [MemberID(1), MemberID(2)])
         let metadata = SnapshotMetadata(configurationState: state, index: LogIndex(index), term: Term(1))
+
         try node.raft.step(
             Message(type: .snapshot, to: MemberID(2), from: MemberID(1), term: Term(2), snapshot: metadata))
         node.run()
-        #expect(node.raft.leader == MemberID(1) && node.outgoing.map(\.message.type) == [.heartbeatResponse])
-        #expect(node.raft.commit == .zero && node.raft.lastIndex == LogIndex(3))
+
+        #expect(node.raft.leader == MemberID(1))
+        #expect(node.outgoing.map(\.message.type) == [.heartbeatResponse])
+        #expect(node.raft.commit == .zero)
+        #expect(node.raft.lastIndex == LogIndex(3))
         #expect(node.raft.configurationState.voters.count == 3)
     }
 
@@ -89,14 +99,17 @@ import Testing
         let cluster = lagging(20) { $0.messageBytesMax = 150 }
         let leader = cluster[1]
         leader.persist()
+
         let before = leader.raft.memoryBytes
         leader.raft.evict(through: LogIndex(15))
         leader.check()
         #expect(leader.raft.memoryBytes < before / 2)
+
         leader.disk.isBusy = true
         cluster.heal()
         cluster.tick([1], times: 3)
         #expect(cluster[3].raft.commit == .zero)
+
         leader.disk.isBusy = false
         leader.raft.retryReplication()
         cluster.tick([1], times: 3)
@@ -110,15 +123,19 @@ import Testing
         node.run()
         try node.raft.propose(["a", "b"])
         node.takeReady()
+
         node.raft.evict(through: LogIndex(3))
         node.raft.compactLog(through: LogIndex(3))
         node.check()
         #expect(node.raft.firstIndex == LogIndex(2))
+
         node.run()
         #expect(node.image.payloads == ["a", "b"])
+
         let first = node.raft.compactLog(through: LogIndex(3))
         let again = node.raft.compactLog(through: LogIndex(2))
-        #expect(first && !again)
+        #expect(first)
+        #expect(!again)
         #expect(node.raft.memoryBytes == 0)
     }
 
@@ -126,10 +143,12 @@ import Testing
         let cluster = lagging(10)
         cluster[2].persist()
         cluster.propose(1, "tail")
+
         cluster[2].crash(survivors: 0)
         cluster[2].restart(keepAll: false, seed: 3)
         #expect(cluster[2].raft.applied == LogIndex(11))
         #expect(cluster[2].raft.lastIndex == LogIndex(12))
+
         cluster[1].crash(survivors: 0)
         cluster.filter = { $0.to != MemberID(1) }
         cluster.tick([2, 3], times: 60)

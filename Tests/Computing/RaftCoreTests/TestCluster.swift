@@ -21,9 +21,11 @@ final class TestCluster {
         let ids = (1...UInt64(voters + learners + spares)).map { MemberID($0) }
         let configuration = ConfigurationState(
             voters: Array(ids.prefix(voters)), learners: Array(ids.dropFirst(voters).prefix(learners)))
+
         for (position, id) in ids.enumerated() {
             var options = RaftConfiguration(id: id)
             adjust(&options)
+
             let disk = TestDisk()
             if position < voters + learners { disk.image.configuration = configuration }
             if position < logs.count {
@@ -58,6 +60,7 @@ final class TestCluster {
                 network += node.outgoing
                 node.outgoing = []
             }
+
             let batch = network
             network = []
             for envelope in batch { deliver(envelope) }
@@ -70,9 +73,14 @@ final class TestCluster {
         if message.type == .snapshot {
             self[message.from.rawValue].raft.reportSnapshot(to: message.to, succeeded: passes)
         }
+
         guard passes else { return }
         delivered.append(message)
-        do throws(RaftError) { try self[message.to.rawValue].step(envelope) } catch { errors.append(error) }
+        do throws(RaftError) {
+            try self[message.to.rawValue].step(envelope)
+        } catch {
+            errors.append(error)
+        }
     }
 
     func tick(_ ids: [UInt64]? = nil, times: Int = 1) {

@@ -9,7 +9,7 @@ struct Image: Equatable {
     var payloads: [Bytes] = []
 }
 
-/// The data of one member that survive a crash: the hard state, the log, and the last persisted image.
+/// The data of one member that survives a crash: the hard state, the log, and the last persisted image.
 final class TestDisk: LogStorage {
     /// The payload that stands for a pair record.
     static let pairRecord: Bytes = "pair"
@@ -39,6 +39,7 @@ final class TestDisk: LogStorage {
         self.image = image
         installs += 1
         if entry(at: image.last.index)?.term == image.last.term { return }
+
         compacted = image.last
         entries = []
         hardState.commit = image.last.index
@@ -80,6 +81,7 @@ final class TestDisk: LogStorage {
         if isBusy { throw .temporarilyUnavailable }
         reads += 1
         if from <= compacted.index { throw .compacted }
+
         var result: [Entry] = []
         var bytes = 0
         var index = from
@@ -89,6 +91,7 @@ final class TestDisk: LogStorage {
             result.append(entry)
             index = index.advanced(by: 1)
         }
+
         if result.isEmpty { throw .unavailable }
         return result
     }
@@ -111,6 +114,7 @@ enum ChangeCodec {
 
     static func decode(_ payload: Bytes) -> ConfigurationChange {
         if payload.isEmpty { return .leaveJoint }
+
         let bytes = payload.array
         var changes: [ConfigurationChange.Single] = []
         for position in stride(from: 1, to: bytes.count, by: 2) {

@@ -97,6 +97,7 @@ final class TestNode {
     func finishWrites(_ count: Int) {
         let done = writing.prefix(count)
         guard let last = done.last else { return }
+
         writing.removeFirst(done.count)
         for ready in done { disk.write(ready) }
         raft.appendDurable(through: last.number)
@@ -108,6 +109,7 @@ final class TestNode {
     func apply(_ count: Int) {
         let entries = applying.prefix(count)
         guard let last = entries.last else { return }
+
         applying.removeFirst(entries.count)
         for entry in entries {
             precondition(entry.index == image.last.index.advanced(by: 1), "a gap in what is applied")
@@ -121,6 +123,7 @@ final class TestNode {
                 image.payloads.append(entry.payload)
             }
         }
+
         raft.applied(through: last.index)
         check()
     }
@@ -137,13 +140,14 @@ final class TestNode {
         }
     }
 
-    /// Like a real member, installs an image that it needs by a restart. It then answers the offer.
+    /// Like a real member, installs an image that it needs by a restart. It then responds to the offer.
     func step(_ envelope: Envelope) throws(RaftError) {
         defer { check() }
         try raft.step(envelope.message)
         guard let image = envelope.image, image.last.index > raft.commit, raft.term == envelope.message.term else {
             return
         }
+
         takeReady()
         crash(survivors: writing.count)
         disk.install(image)

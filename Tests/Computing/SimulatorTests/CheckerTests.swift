@@ -53,6 +53,7 @@ import Testing
         let request = put(a, "1")
         history.propose(1, request, payload: request.payload(id: 1))
         try history.refuse(1)
+
         let refused = entry(2, request, 1)
         #expect(throws: Violation.self) { try history.apply(refused, id: 1, seenTerm: Term(1)) { _ in nil } }
     }
@@ -72,6 +73,7 @@ import Testing
         let history = try history([put(a, "1")])
         let request = put(b, "2")
         history.propose(7, request, payload: request.payload(id: 7))
+
         let late = entry(4, request, 7)
         #expect(throws: Violation.self) { try history.apply(late, id: 7, seenTerm: Term(1)) { _ in nil } }
     }
@@ -80,6 +82,7 @@ import Testing
         let history = try history([put(a, "1")])
         let request = put(a, "2", previous: true)
         history.propose(2, request, payload: request.payload(id: 2))
+
         let wrong = Response(.single(.put(previous: record(a, "0", create: 2, mod: 2, version: 1))), revision: 3)
         let second = entry(3, request, 2)
         #expect(throws: Violation.self) { try history.apply(second, id: 2, seenTerm: Term(1)) { _ in wrong } }
@@ -92,8 +95,10 @@ import Testing
     @Test func orderAgreesWithRealTime() throws {
         let history = try history([put(a, "1"), put(b, "2")])
         var checker = LinearizabilityChecker()
+
         checker.invoke(1)
         try checker.complete(1, answer(2), in: history)
+
         checker.invoke(2)
         try checker.complete(2, answer(3), in: history)
     }
@@ -104,6 +109,7 @@ import Testing
         var checker = LinearizabilityChecker()
         checker.invoke(2)
         try checker.complete(2, answer(3), in: history)
+
         checker.invoke(1)
         #expect(throws: Violation.self) { try checker.complete(1, self.answer(2), in: history) }
     }
@@ -115,6 +121,7 @@ import Testing
         checker.invoke(9)
         checker.abandon(1)
         checker.abandon(9)
+
         checker.invoke(2)
         try checker.complete(2, answer(3), in: history)
     }
@@ -138,6 +145,7 @@ import Testing
         var checker = LinearizabilityChecker()
         checker.invoke(1)
         try checker.complete(1, answer(2), in: history)
+
         #expect(throws: Violation.self) { try checker.complete(1, self.answer(2), in: history) }
     }
 
@@ -147,10 +155,12 @@ import Testing
         let new = record(a, "2", create: 2, mod: 3, version: 2)
         let old = record(a, "1", create: 2, mod: 2, version: 1)
         var checker = LinearizabilityChecker()
+
         checker.invoke(10)
         try checker.completeRead(10, range, at: 0, rows: [new], revision: 3, in: history)
         checker.invoke(11)
         try checker.completeRead(11, range, at: 2, rows: [old], revision: 3, in: history)
+
         // The first read is older than revision 3, which a client has already seen. The second one has invented rows.
         checker.invoke(12)
         #expect(throws: Violation.self) {
@@ -160,6 +170,7 @@ import Testing
         #expect(throws: Violation.self) {
             try checker.completeRead(13, range, at: 0, rows: [old], revision: 3, in: history)
         }
+
         checker.invoke(14)
         #expect(throws: Violation.self) {
             try checker.completeRead(14, range, at: 0, rows: [new], revision: 4, in: history)
@@ -172,6 +183,7 @@ import Testing
         checker.invoke(10)
         checker.invoke(2)
         try checker.complete(2, answer(3), in: history)
+
         let old = record(a, "1", create: 2, mod: 2, version: 1)
         try checker.completeRead(10, KeyRange(key: a), at: 0, rows: [old], revision: 2, in: history)
     }
@@ -181,8 +193,10 @@ import Testing
         var checker = LinearizabilityChecker()
         checker.invoke(10)
         try checker.refuseRead(10, at: 1, isCompacted: true, in: history)
+
         checker.invoke(11)
         #expect(throws: Violation.self) { try checker.refuseRead(11, at: 2, isCompacted: true, in: history) }
+
         checker.invoke(12)
         try checker.completeRead(
             12, KeyRange(key: a), at: 0, rows: [record(a, "2", create: 2, mod: 3, version: 2)], revision: 3, in: history
@@ -199,9 +213,11 @@ import Testing
         #expect(model.apply(create) == Response(.txn(succeeded: true, [.put(previous: nil)]), revision: 2))
         let there = record(a, "1", create: 2, mod: 2, version: 1)
         #expect(model.apply(create) == Response(.txn(succeeded: false, [.range([there])]), revision: 2))
+
         #expect(model.apply(.grant(id: 5, ttlSeconds: 1)) == Response(.lease(id: 5, ttlSeconds: 2), revision: 2))
         _ = model.apply(.single(.put(key: b, value: "x", lease: 5, wantsPrevious: false)))
         #expect(model.revision == 3)
+
         #expect(model.apply(.revoke(5)) == Response(.done, revision: 4))
         #expect(model.record(b, at: 4) == nil)
         #expect(model.record(b, at: 3)?.lease == 5)

@@ -117,6 +117,7 @@ import Testing
     @Test(arguments: [false, true]) func aRunningPeerThatHasMissedTheCommitNeedsAFloor(hasFloor: Bool) throws {
         let new = copyDisk()
         if hasFloor { try cluster.launch([new]) }
+
         // The leader's next message to the peer would announce the commit.
         let replica = try #require(leader.driver).core.replica
         let entries = if hasFloor { 3 } else { 1 }

@@ -11,7 +11,10 @@ import Testing
 
     @Test(arguments: [false, true]) func anOldImageVotesUnlessTheOperatorBeginsARecovery(isMarked: Bool) throws {
         let cluster = try Simulation.scripted()
-        let (intact, peer, original) = (cluster.machines[0], cluster.machines[1], cluster.machines[2])
+        let intact = cluster.machines[0]
+        let peer = cluster.machines[1]
+        let original = cluster.machines[2]
+
         let image = cluster.image(of: original)
         cluster.leaveOut([peer])
         try cluster.launch([original])
@@ -28,6 +31,7 @@ import Testing
         originals[2].peerURLs = ["http://new:2380"]
         try cluster.pass(seconds: 5)
         try cluster.recordMove(of: originals[2])
+
         let images = originals.map(cluster.image)
         try cluster.launch(originals)
         let revision = try cluster.writeAndKill(originals)
@@ -40,7 +44,10 @@ import Testing
     @Test func anEmptyMemberVotesIfNoPeerKnowsThatItHasServed() throws {
         // These members never publish their client URLs.
         let cluster = Simulation.unstarted(members: 3)
-        let (intact, peer, wiped) = (cluster.machines[0], cluster.machines[1], cluster.machines[2])
+        let intact = cluster.machines[0]
+        let peer = cluster.machines[1]
+        let wiped = cluster.machines[2]
+
         try cluster.launch(cluster.machines)
         cluster.leaveOut([peer])
         let revision = try cluster.writeAndKill([intact, wiped])
@@ -81,7 +88,8 @@ import Testing
 
     @Test func aPairWaitsIfAChangeIsPending() throws {
         let cluster = try Simulation.scripted(members: 2)
-        let (partner, victim) = (cluster.machines[0], cluster.machines[1])
+        let partner = cluster.machines[0]
+        let victim = cluster.machines[1]
         try cluster.makeLeader(partner)
 
         cluster.leaveOut([victim])
@@ -93,7 +101,8 @@ import Testing
 
     @Test func aPairWaitsIfADiskIsEmptyAndThePartnerHasRestarted() throws {
         let cluster = try Simulation.scripted(members: 2)
-        let (partner, victim) = (cluster.machines[0], cluster.machines[1])
+        let partner = cluster.machines[0]
+        let victim = cluster.machines[1]
 
         cluster.stopAll()
         cluster.emptyDisk(of: victim)

@@ -22,6 +22,7 @@ import Testing
             let request = Request.single(
                 .put(key: key, value: Bytes(utf8: "\(number)"), lease: 0, wantsPrevious: false))
             history.propose(id, request, payload: request.payload(id: id))
+
             let answer = model.apply(request)
             let entry = Entry(term: Term(1), index: LogIndex(id + 1), payload: request.payload(id: id))
             _ = try history.apply(entry, id: id, seenTerm: Term(1)) { _ in answer }
@@ -38,8 +39,10 @@ import Testing
         let entry = entries(2...2, term: 1)[0]
         checker.synced(one, [entry])
         #expect(throws: Violation.self) { try checker.committed(entry, [self.three]) }
+
         checker.synced(two, entries(2...2, term: 2))
         #expect(throws: Violation.self) { try checker.committed(entry, [self.three]) }
+
         checker.synced(two, [entry])
         try checker.committed(entry, [three])
     }
@@ -53,6 +56,7 @@ import Testing
                 one, term: Term(1), vote: .none, firstIndex: LogIndex(2), lastIndex: LogIndex(last),
                 logTerm: { _ in Term(term) })
         }
+
         try restart(5, term: 1)
         #expect(throws: Violation.self) { try restart(4, term: 1) }
         #expect(throws: Violation.self) { try restart(5, term: 2) }
@@ -65,6 +69,7 @@ import Testing
         try checker.restarted(
             one, term: Term(2), vote: .none, firstIndex: LogIndex(1), lastIndex: LogIndex(4),
             logTerm: { $0 == LogIndex(4) ? Term(2) : Term(1) })
+
         // The checker continues with the entries that the disk has now.
         #expect(throws: Violation.self) {
             try checker.restarted(
@@ -80,6 +85,7 @@ import Testing
             try checker.restarted(
                 one, term: Term(term), vote: vote, firstIndex: LogIndex(1), lastIndex: .zero, logTerm: { _ in nil })
         }
+
         #expect(throws: Never.self) { try restart(4, two) }
         #expect(throws: Violation.self) { try restart(3, .none) }
         #expect(throws: Violation.self) { try restart(4, .none) }
@@ -106,6 +112,7 @@ import Testing
         checker.setIsolated(one, term: Term(3))
         _ = try checker.check(one, term: Term(3), isLeader: false)
         #expect(throws: Violation.self) { try checker.check(one, term: Term(4), isLeader: false) }
+
         checker.setIsolated(one, term: nil)
         _ = try checker.check(one, term: Term(4), isLeader: false)
     }
@@ -117,9 +124,11 @@ import Testing
                 one, term: Term(term), firstIndex: LogIndex(2), lastIndex: LogIndex(last), in: history,
                 logTerm: { _ in Term(holds) })
         }
+
         try check(2, last: 4, holds: 1)
         #expect(throws: Violation.self) { try check(2, last: 3, holds: 1) }
         #expect(throws: Violation.self) { try check(2, last: 4, holds: 2) }
+
         // A leader of the same term may not know these commits yet.
         try check(1, last: 3, holds: 1)
     }
@@ -130,6 +139,7 @@ import Testing
                 member: member, firstIndex: LogIndex(1), lastIndex: LogIndex(UInt64(terms.count)),
                 commit: LogIndex(commit), terms: terms.map { Term($0) })
         }
+
         try LogMatchingChecker.check(log(one, [1, 1, 2]), log(two, [1, 1, 3, 3]))
         #expect(throws: Violation.self) { try LogMatchingChecker.check(log(one, [1, 2, 3]), log(two, [1, 1, 3])) }
         #expect(throws: Violation.self) {
@@ -154,13 +164,17 @@ import Testing
             try checker.check(
                 one, applied: LogIndex(index), revision: revision, compactRevision: compact, in: history)
         }
+
         try check(2, 2)
         #expect(throws: Violation.self) { try check(3, 4) }
         #expect(throws: Violation.self) { try check(3, 3, compact: 2) }
+
         try check(4, 4)
         #expect(throws: Violation.self) { try check(3, 3) }
+
         checker.noteRestart(one)
         try check(3, 3)
+
         try RevisionChecker.checkSequence([2, 3, 4], after: 1)
         #expect(throws: Violation.self) { try RevisionChecker.checkSequence([2, 4], after: 1) }
         #expect(throws: Violation.self) { try RevisionChecker.checkSequence([2, 2], after: 1) }
@@ -186,10 +200,12 @@ import Testing
     @Test func goodWatch() throws {
         let history = try history(puts: 4)
         var checker = watch(previous: true)
+
         try checker.receive([event(0, previous: true), event(1, previous: true)], headerRevision: 3, in: history)
         try checker.progress(revision: 3, in: history)
         try checker.receive([event(2, previous: true)], headerRevision: 4, in: history)
         #expect(throws: Violation.self) { try checker.finish(in: history) }
+
         try checker.receive([event(3, previous: true)], headerRevision: 5, in: history)
         try checker.finish(in: history)
         #expect(checker.received == 4)
@@ -201,13 +217,19 @@ import Testing
             var checker = watch(start, previous: previous)
             #expect(throws: Violation.self) { try checker.receive(events, headerRevision: header, in: history) }
         }
+
+        // Events are missing, out of order or repeated.
         expectViolation([event(1)])
         expectViolation([event(0), event(2)])
         expectViolation([event(1), event(0)])
         expectViolation([event(0), event(0)])
+
+        // A value is wrong, or a previous value is missing or unwanted.
         expectViolation([event(0, value: "x")])
         expectViolation([event(0), event(1)], previous: true)
         expectViolation([event(0), event(1, previous: true)])
+
+        // An event is newer than its header or the history, or older than the watch. The last response is empty.
         expectViolation([event(0)], header: 1)
         expectViolation([event(7)])
         expectViolation([event(0)], start: 3)
@@ -232,6 +254,7 @@ import Testing
     @Test func revokedLeaseIsRenewed() throws {
         var checker = LeaseChecker(driftPermille: 0)
         checker.revocationAcknowledged(1, now: 10)
+
         // This renewal was requested before the revocation was acknowledged, so it may succeed.
         try checker.checkAlive(1, asked: 9)
         try checker.checkAlive(2, asked: 11)
@@ -244,6 +267,7 @@ import Testing
             try checker.gaveUp(
                 1, member: 1, asked: asked, now: asked + ResponseChecker.limit, healthySince: healthySince)
         }
+
         try giveUp(asked: 100, healthySince: nil)
         try giveUp(asked: 100, healthySince: 200)
         #expect(throws: Violation.self) { try giveUp(asked: 200, healthySince: 100) }
@@ -253,6 +277,7 @@ import Testing
         func view(_ member: UInt64, _ revision: Int64, _ hash: UInt32) -> DivergenceChecker.View {
             DivergenceChecker.View(member: MemberID(member), revision: revision, hash: hash)
         }
+
         try DivergenceChecker.check([view(1, 5, 7), view(2, 5, 7), view(3, 4, 8)])
         #expect(throws: Violation.self) { try DivergenceChecker.check([view(1, 5, 7), view(2, 4, 8), view(3, 5, 8)]) }
     }
@@ -262,12 +287,15 @@ import Testing
         var checker = LeaseChecker(driftPermille: 0)
         checker.renewed(1, asked: 10 * second, jumped: 0, ttlSeconds: 5)
         #expect(throws: Violation.self) { try checker.expired(1, now: 14 * second) }
+
         checker.renewed(1, asked: 10 * second, jumped: 0, ttlSeconds: 5)
         try checker.expired(1, now: 15 * second)
+
         // A jump of a clock may shorten the lease. A lease that its client revoked may end at any time.
         checker.renewed(2, asked: 10 * second, jumped: 0, ttlSeconds: 5)
         checker.jumpedNanoseconds = 2 * second
         try checker.expired(2, now: 13 * second)
+
         checker.renewed(3, asked: 10 * second, jumped: 2 * second, ttlSeconds: 5)
         checker.revoked(3)
         try checker.expired(3, now: 11 * second)

@@ -27,8 +27,10 @@ import Testing
     @Test func sameSeedSameTraceInOtherProcesses() async throws {
         let tool = try #require(Self.tool, "martlet-simulate is not built")
         let command = [tool.path, "--seed", "11", "--steps", "5000", "--trace"]
+
         let first = try await Shell.run(command, atMost: .seconds(1200))
-        #expect(first.exitStatus == 0 && first.output.contains("passed"))
+        #expect(first.exitStatus == 0)
+        #expect(first.output.contains("passed"))
         #expect(try await Shell.run(command, atMost: .seconds(1200)).output == first.output)
     }
 
@@ -56,6 +58,7 @@ import Testing
         for seed in 100..<400 as Range<UInt64> where counters.listing.contains(where: { $0.value == 0 }) {
             counters += SimulationThread.run(SimulationOptions(seed: seed, steps: 7000)).counters
         }
+
         for (name, value) in counters.listing { #expect(value > 0, "\(name) never happened") }
     }
 
@@ -65,10 +68,12 @@ import Testing
         for seed in 1...PlantedBug.seedsMax {
             let report = SimulationThread.run(SimulationOptions(seed: seed, bug: bug))
             guard let violation = report.violation else { continue }
+
             #expect(report.lastLines.count > 10)
             if bug.checkers.contains(violation.checker) { return }
             others.insert(violation.checker)
         }
+
         Issue.record("\(bug.rawValue) was not found by its checkers; other checkers: \(others.sorted())")
     }
 
@@ -96,7 +101,8 @@ import Testing
     @Test func tooManyJobsAreRefusedWithTheLimit() async throws {
         let tool = try #require(Self.tool, "martlet-simulate is not built")
         let result = try await Shell.run([tool.path, "--jobs", "33"])
-        #expect(result.exitStatus == 64 && result.errors.contains("--jobs takes 1 to 32"))
+        #expect(result.exitStatus == 64)
+        #expect(result.errors.contains("--jobs takes 1 to 32"))
     }
 
     /// The binary `martlet-simulate` next to the tests.
