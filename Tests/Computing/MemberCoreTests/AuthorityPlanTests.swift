@@ -3,6 +3,7 @@ import MartletPrimitives
 import MartletStateMachine
 import Testing
 
+/// Tests what a starting member does about its key, its certificates and the cluster's CA.
 @Suite struct AuthorityPlanTests {
     private static func cluster(_ count: UInt64) -> Membership {
         let members = (1...count).map { number in
@@ -31,6 +32,7 @@ import Testing
                 }
             }
         }
+
         vary(\.token, AuthorityFacts.Token.allCases)
         vary(\.content, AuthorityFacts.Content.allCases)
         vary(\.peers, AuthorityFacts.Peers.allCases)
@@ -61,6 +63,7 @@ import Testing
             case .renewCertificates, .refuse: false
             }
         }
+
         #expect(Array(unsafe.prefix(3)) == [])
     }
 
@@ -69,15 +72,24 @@ import Testing
             $0.content == .martlet && $0.keyFault == nil && $0.hasAuthorityKey && $0.certificates == .usable
                 && $0.token != .ofOtherAuthority
         }
-        #expect(!sound.isEmpty && sound.allSatisfy { StartPlan.next($0) == .proceed })
+        #expect(!sound.isEmpty)
+        #expect(sound.allSatisfy { StartPlan.next($0) == .proceed })
     }
 
     @Test func aLostFolderIsNotTakenForAnotherMembersDisk() {
         func cause(_ token: AuthorityFacts.Token, members: UInt64, name: String = "m1") -> StartRefusal.Cause? {
-            Self.cause { ($0.token, $0.content, $0.stored, $0.name) = (token, .martlet, Self.cluster(members), name) }
+            Self.cause { facts in
+                facts.token = token
+                facts.content = .martlet
+                facts.stored = Self.cluster(members)
+                facts.name = name
+            }
         }
-        #expect(cause(.given, members: 2) == .lostKey && cause(.absent, members: 2) == .lostKey)
-        #expect(cause(.given, members: 1) == .lostAuthority && cause(.absent, members: 1) == nil)
+
+        #expect(cause(.given, members: 2) == .lostKey)
+        #expect(cause(.absent, members: 2) == .lostKey)
+        #expect(cause(.given, members: 1) == .lostAuthority)
+        #expect(cause(.absent, members: 1) == nil)
         #expect(cause(.given, members: 2, name: "m3") == .joinOnData)
     }
 }

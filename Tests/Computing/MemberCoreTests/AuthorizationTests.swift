@@ -54,12 +54,14 @@ import Testing
             request.hasNoPassword = name == "u"
             try machine.apply(Field.authUserAdd, request.encoded(addsUser: true))
         }
+
         try machine.apply(Field.authRoleAdd, AuthNamesRequest(first: "r").encoded())
         let permission = AuthPermission(type: AuthPermission.readWrite, key: "a")
         try machine.apply(
             Field.authRoleGrantPermission, AuthGrantPermissionRequest(role: "r", permission: permission).encoded())
         try machine.apply(Field.authUserGrantRole, AuthNamesRequest(first: "root", second: "root").encoded())
         try machine.apply(Field.authUserGrantRole, AuthNamesRequest(first: "u", second: "r").encoded())
+
         #expect(try machine.apply(Field.authEnable, Bytes()) == nil)
         return machine
     }
@@ -71,10 +73,12 @@ import Testing
         #expect(try machine.put("a", by: before) == nil)
         #expect(try machine.put("b", by: before) == .auth(.permissionDenied))
         #expect(try machine.put("a", by: .anonymous) == .auth(.userEmpty))
+
         let root = Caller(name: "root", revision: machine.revision)
         let revocation = AuthNamesRequest(first: "u", second: "r").encoded()
         #expect(try machine.apply(Field.authUserRevokeRole, revocation, by: before) == .auth(.permissionDenied))
         #expect(try machine.apply(Field.authUserRevokeRole, revocation, by: root) == nil)
+
         #expect(try machine.put("a", by: before) == .auth(.oldRevision))
         #expect(try machine.put("a", by: Caller(name: "u", revision: machine.revision)) == .auth(.permissionDenied))
         #expect(machine.store.currentRevision == 2)
@@ -83,15 +87,16 @@ import Testing
     @Test("A lease belongs to those who may write its keys, and to the cluster when it has run out")
     func leases() throws {
         let machine = try makeMachine()
-        let (root, user) = (
-            Caller(name: "root", revision: machine.revision), Caller(name: "u", revision: machine.revision)
-        )
+        let root = Caller(name: "root", revision: machine.revision)
+        let user = Caller(name: "u", revision: machine.revision)
         for id in [7, 8] as [Int64] {
             try machine.apply(Field.leaseGrant, LeaseGrantRequest(timeToLiveSeconds: 60, id: id).encoded())
         }
+
         #expect(try machine.put("z", lease: 7, by: root) == nil)
         #expect(try machine.put("a", lease: 7, by: user) == .auth(.permissionDenied))
         #expect(try machine.put("a", lease: 8, by: user) == nil)
+
         let revocation = LeaseRevokeRequest(id: 7).encoded()
         #expect(try machine.apply(Field.leaseRevoke, revocation, by: user) == .auth(.permissionDenied))
         #expect(try machine.apply(Field.leaseRevoke, LeaseRevokeRequest(id: 8).encoded(), by: user) == nil)
@@ -101,11 +106,13 @@ import Testing
     @Test("A restarted member knows the same users and roles")
     func restart() throws {
         let machine = try makeMachine()
-        let (before, after) = (
-            machine.stateMachine.auth.table, try Machine.stateMachine(machine.store, Lessor()).auth.table
-        )
-        #expect(after.isEnabled && after.revision == before.revision)
-        #expect(after.userNames == ["root", "u"] && after.roleNames == ["r"])
+        let before = machine.stateMachine.auth.table
+        let after = try Machine.stateMachine(machine.store, Lessor()).auth.table
+
+        #expect(after.isEnabled)
+        #expect(after.revision == before.revision)
+        #expect(after.userNames == ["root", "u"])
+        #expect(after.roleNames == ["r"])
         for name in after.userNames { #expect(after.user(name) == before.user(name)) }
         #expect(after.role("r") == before.role("r"))
     }
@@ -118,8 +125,10 @@ import Testing
         #expect(try machine.apply(Field.authenticate, request) == nil)
         let token = Bytes(utf8: "prefix.\(machine.store.appliedIndex.rawValue)")
         #expect(machine.stateMachine.auth.tokens.user(of: token, now: 0) == "root")
+
         let other = AuthenticateRequest(name: "u", simpleToken: "x").encoded()
         #expect(try machine.apply(Field.authenticate, other) == .auth(.authenticationFailed))
+
         #expect(try machine.apply(Field.authDisable, Bytes(), by: root) == nil)
         #expect(machine.stateMachine.auth.tokens.user(of: token, now: 0) == nil)
         #expect(try machine.apply(Field.authenticate, request) == .auth(.notEnabled))

@@ -8,21 +8,26 @@ import MartletStateMachine
 import MartletWriteAheadLog
 import Testing
 
+/// Tests whole members in a cluster without threads: elections, replication, restarts and hanging disks.
 @Suite struct ClusterTests {
     @Test("Three members elect a leader, replicate, and answer at every member", arguments: 0..<20 as Range<UInt64>)
     func replicates(seed: UInt64) throws {
         let world = try ClusterWorld(seed: seed, count: 3)
         let leader = try world.elect()
+
         let ids = world.nodes.map { world.put($0, Bytes(utf8: "k\($0.id.rawValue)")) }
         try world.settle()
         for node in world.nodes {
             #expect(node.store?.currentRevision == 4)
             for id in ids { #expect(world.outcome(id, at: node) != nil) }
         }
+
         let reads = world.nodes.map { world.read($0) }
         try world.run()
         for (node, read) in zip(world.nodes, reads) { #expect(node.readable == [read]) }
-        #expect(world.leader === leader && !leader.core!.replica.isSoleVoter && leader.core!.replica.hasPeers)
+        #expect(world.leader === leader)
+        #expect(!leader.core!.replica.isSoleVoter)
+        #expect(leader.core!.replica.hasPeers)
     }
 
     @Test("A follower's read waits for the leader's index, and repeats its request if the answer is lost")
@@ -30,16 +35,19 @@ import Testing
         let world = try ClusterWorld(seed: 3, count: 3)
         let leader = try world.elect()
         let follower = world.nodes.first { $0 !== leader }!
+
         world.cutLinks = [[leader.id, follower.id]]
         let read = world.read(follower)
         let others = (0..<3).map { _ in world.read(follower) }
         try world.run()
         #expect(follower.readable.isEmpty)
+
         world.put(leader)
         try world.run()
         world.cutLinks = []
         try world.tick(6)
-        #expect(follower.readable == [read] + others && follower.refused.isEmpty)
+        #expect(follower.readable == [read] + others)
+        #expect(follower.refused.isEmpty)
         #expect(follower.store!.currentRevision == 2)
     }
 
@@ -51,21 +59,28 @@ import Testing
         let node = world.nodes.first { $0.driver != nil }!
         let other = world.nodes.last { $0.driver != nil }!
         world.isolate(node)
+
         // The follower considers the old leader alive until an election timeout has passed. Requests to it are lost
         // during that time.
         try world.wait("the leader is missed") { node.core!.replica.leader == .none }
         let put = world.put(node)
         let read = world.read(node)
         try world.tick(5)
+
         if comesBack { world.isolate(node, false) } else { world.crash(other) }
         try world.wait(ticksMax: 200, "an answer") {
-            world.outcome(put, at: node) != nil && !node.readable.isEmpty || !node.dropped.isEmpty
+            let isServed = world.outcome(put, at: node) != nil && !node.readable.isEmpty
+            return isServed || !node.dropped.isEmpty
         }
+
         if comesBack {
-            #expect(node.dropped.isEmpty && node.readable == [read])
+            #expect(node.dropped.isEmpty)
+            #expect(node.readable == [read])
         } else {
-            #expect(node.dropped.map(\.id) == [put] && node.dropped.first?.error == .noLeader)
+            #expect(node.dropped.map(\.id) == [put])
+            #expect(node.dropped.first?.error == .noLeader)
             #expect(node.refused == [read])
+
             // The request is not forwarded later.
             world.isolate(node, false)
             try world.open(old)
@@ -80,14 +95,18 @@ import Testing
         let world = try ClusterWorld(seed: 6, count: 3)
         let old = try world.elect()
         let target = world.nodes.first { $0 !== old }!
+
         old.driver?.deliver(.transferLeadership(to: target.id))
         let put = world.put(old)
         let payload = Operation.put(PutOperation(key: "x", value: "v")).payload(id: 99)
         old.driver?.propose(Proposal(id: 99, payload: payload, isLeaderOnly: true))
         try world.settle()
+
         #expect(world.leader === target)
-        #expect(world.outcome(put, at: old) != nil && world.outcome(put, at: target) != nil)
-        #expect(old.dropped.map(\.id) == [99] && world.outcome(99, at: target) == nil)
+        #expect(world.outcome(put, at: old) != nil)
+        #expect(world.outcome(put, at: target) != nil)
+        #expect(old.dropped.map(\.id) == [99])
+        #expect(world.outcome(99, at: target) == nil)
     }
 
     @Test("Members restart one by one and all at once", arguments: 0..<10 as Range<UInt64>)
@@ -97,6 +116,7 @@ import Testing
             let leader = try world.elect()
             for number in 0..<20 { world.put(leader, Bytes(utf8: "k\(number)"), Bytes(utf8: "\(round)")) }
             try world.settle()
+
             if round % 2 == 0 { try world.persist(leader) }
             if round % 3 == 2 {
                 for node in world.nodes { world.crash(node) }
@@ -106,6 +126,7 @@ import Testing
                 try world.restart(world.nodes[round % 3])
             }
         }
+
         try world.settle()
         #expect(world.nodes.allSatisfy { $0.store?.currentRevision == 121 })
     }
@@ -121,6 +142,7 @@ import Testing
             }
             let leader = try world.elect()
             let lagging = world.nodes.first { $0 !== leader }!
+
             world.isolate(lagging)
             for number in 0..<100 {
                 world.put(leader, Bytes(utf8: "k\(number)"), Bytes([UInt8](repeating: 7, count: 200)))
@@ -128,6 +150,7 @@ import Testing
             }
             for node in world.nodes where node !== lagging { try world.persist(node) }
             try world.tick(2)
+
             world.isolate(lagging, false)
             try world.settle()
             let reads = world.nodes.reduce(0) { $0 + $1.logReads }
@@ -143,15 +166,18 @@ import Testing
         let old = try world.elect()
         world.put(old)
         try world.settle()
+
         old.driver?.isLogStalled = true
         let id = world.put(old)
         try world.run()
         old.driver?.deliver(.abdicate)
         try world.wait(ticksMax: 5, "another leader") { world.leader !== old && world.leader != nil }
         #expect(world.outcome(id, at: world.leader!) != nil || world.leader!.core!.replica.commit >= LogIndex(3))
+
         old.driver?.isLogStalled = false
         try world.settle()
         #expect(world.outcome(id, at: old) != nil)
+
         // No member can take over: there are two members, and the other one cannot be reached.
         let two = try ClusterWorld(seed: 9, count: 2)
         let leader = try two.elect()
@@ -160,6 +186,7 @@ import Testing
         leader.driver?.deliver(.abdicate)
         try two.tick(12)
         #expect(leader.driver?.isLeader == false)
+
         // A sole voter cannot transfer leadership.
         let one = try ClusterWorld(seed: 10, count: 1)
         let sole = try one.elect()
@@ -175,13 +202,17 @@ import Testing
         world.crash(old)
         let node = world.nodes.first { $0.driver != nil }!
         node.driver?.isLogStalled = true
+
         // Waits until no member supports the old leader any more. The isolation prevents another election meanwhile.
         world.isolate(node)
         try world.tick(25)
         world.isolate(node, false)
+
         try node.driver?.campaign()
         try world.run()
-        #expect(node.core?.replica.role == .candidate && node.core?.replica.term == Term(3))
+        #expect(node.core?.replica.role == .candidate)
+        #expect(node.core?.replica.term == Term(3))
+
         node.driver?.isLogStalled = false
         try world.settle()
     }
@@ -191,14 +222,21 @@ import Testing
         for advances in [false, true] {
             let world = try ClusterWorld(seed: 11, count: 3) { $0.advancesFirstElection = advances }
             try world.run()
-            #expect(world.nodes.allSatisfy { $0.core?.replica.term == Term(1) && $0.core?.replica.role == .follower })
+            #expect(world.nodes.allSatisfy { $0.core?.replica.term == Term(1) })
+            #expect(world.nodes.allSatisfy { $0.core?.replica.role == .follower })
+
             var ticks = 0
             while world.leader == nil {
                 try world.tick()
                 ticks += 1
             }
-            #expect(advances ? ticks <= 10 : ticks >= 10, "\(ticks) ticks")
+            if advances {
+                #expect(ticks <= 10)
+            } else {
+                #expect(ticks >= 10)
+            }
         }
+
         let sole = try ClusterWorld(seed: 12, count: 1)
         try sole.run()
         #expect(sole.leader != nil)
@@ -213,21 +251,27 @@ import Testing
         let old = try world.elect()
         world.propose(old, .grant(id: 7, ttlSeconds: 20))
         try world.settle()
+
         // This is long enough for a checkpoint.
         try world.tick(60)
         #expect(world.nodes.allSatisfy { $0.core?.lessor.record(of: LeaseID(7))?.remainingSeconds ?? 0 > 0 })
         #expect(world.nodes.filter { $0.core?.lessor.isPrimary == true }.map(\.id) == [old.id])
+
         #expect(try old.core?.lessor.renew(id: LeaseID(7), now: world.now) == .pending)
         try world.tick(1)
         let renewal = try old.core?.lessor.renew(id: LeaseID(7), now: world.now)
         #expect(renewal == .renewed(ttlSeconds: 20))
+
         let renewedAt = world.now
         world.crash(old)
         let leader = try world.elect()
         #expect(leader !== old)
+
         let left = try #require(try leader.core?.lessor.timeToLive(id: LeaseID(7), now: world.now))
         let promised = 20 - Int64((world.now - renewedAt) / second)
-        #expect(left.remainingSeconds >= promised && left.remainingSeconds <= 21)
+        #expect(left.remainingSeconds >= promised)
+        #expect(left.remainingSeconds <= 21)
+
         // The lease expires, and the log revokes it on all members.
         try world.tick(250)
         #expect(world.nodes.allSatisfy { $0.core.map { $0.lessor.record(of: LeaseID(7)) == nil } ?? true })
@@ -242,6 +286,7 @@ import Testing
         }
         let leader = try world.elect()
         let lagging = world.nodes.first { $0 !== leader }!
+
         for number in 0..<600 {
             if number == 50 { world.isolate(lagging) }
             world.put(leader, Bytes(utf8: "k\(number % 7)"), Bytes(utf8: "\(number)"))
@@ -254,9 +299,11 @@ import Testing
         }
         try world.settle()
         #expect(lagging.installs == 1)
+
         let marks = world.nodes.map { $0.core!.stateMachine.hashes.marks }
         let old = try #require(marks.first { $0.first?.index == LogIndex(256) })
-        #expect(old.contains { $0.index == LogIndex(512) } && old.count > 16)
+        #expect(old.contains { $0.index == LogIndex(512) })
+        #expect(old.count > 16)
         #expect(lagging.core!.stateMachine.hashes.marks.allSatisfy { $0.index > LogIndex(400) })
         for mark in marks {
             #expect(mark.last == marks[0].last)
@@ -271,11 +318,13 @@ import Testing
         for number in 0..<5 { world.put(leader, "k", Bytes(utf8: "\(number)")) }
         try world.settle()
         let before = world.nodes.map { $0.core!.stateMachine.hashes.marks.last }
+
         for node in world.nodes {
             try world.persist(node)
             try world.restart(node)
         }
         try world.settle()
+
         for (node, mark) in zip(world.nodes, before) {
             #expect(node.core!.stateMachine.hashes.marks.contains { $0 == mark })
         }

@@ -106,6 +106,7 @@ final class ClusterWorld {
         options.log.segmentBytes = 16 << 10
         options.log.retainedBytes = 64 << 10
         configure(&options)
+
         let node = Node(
             id: id, seed: random.next(), options: options, flags: MemberFlags(memberID: id, cluster: cluster))
         nodes.append(node)
@@ -119,13 +120,14 @@ final class ClusterWorld {
         nodes.filter { $0.driver?.isLeader == true }.max { $0.core!.replica.term < $1.core!.replica.term }
     }
 
-    // MARK: Starts and ends
+    // MARK: Starts and stops
 
     func open(_ node: Node) throws {
         try node.fileSystem.createDirectory("data")
         node.incoming = nil
         node.options.replica.firstContext = random.next() >> 1
         node.options.replica.nonce = random.next() | 1
+
         let core = try MemberParts.open(
             node.options, node.flags, fileSystem: node.fileSystem, backend: node.backend, random: &random)
         let driver = MemberDriver(core: core, now: now, begins: true)
@@ -167,10 +169,12 @@ final class ClusterWorld {
                 if try take(from: node) { isQuiet = false }
             }
             if isQuiet { break }
+
             rounds += 1
             try demand(rounds < 10_000, "the members never stop talking")
             try deliver()
         }
+
         for node in nodes { try check(node) }
     }
 
@@ -272,6 +276,7 @@ final class ClusterWorld {
         node.refused += output.refused
         node.dropped += output.dropped
         node.logReads += output.logReads
+
         for entry in output.applied.map(\.entry) {
             let index = entry.index.rawValue
             if let known = history[index], tamper == nil, !isDivided {
@@ -279,6 +284,7 @@ final class ClusterWorld {
             }
             history[index] = (entry.term, entry.payload)
         }
+
         for message in output.messages { network.append((node.id, message.to, MessageCodec.encode(message))) }
         return !output.messages.isEmpty
     }
@@ -286,6 +292,7 @@ final class ClusterWorld {
     private func deliver() throws {
         var batch = network
         network = []
+
         if isNetworkBad {
             batch.shuffle(using: &random)
             let doubled = batch.filter { _ in random.chance(oneIn: 20) }
@@ -297,6 +304,7 @@ final class ClusterWorld {
             }
             network += doubled
         }
+
         for (from, to, bytes) in batch {
             var message = try bytes.withUnsafeBytes { try MessageCodec.decode($0) }
             tamper?(&message, &random)
@@ -305,6 +313,7 @@ final class ClusterWorld {
                 try stream(message, isLost: isLost)
                 continue
             }
+
             let node = nodes.first { $0.id == to }
             if isLost || node?.driver == nil {
                 nodes.first { $0.id == from }?.driver?.deliver(.unreachable(to))
@@ -318,6 +327,7 @@ final class ClusterWorld {
 
     private func stream(_ message: Message, isLost: Bool) throws {
         guard let sender = nodes.first(where: { $0.id == message.from }), let core = sender.core else { return }
+
         var succeeded = false
         if !isLost, let receiver = nodes.first(where: { $0.id == message.to }), receiver.driver != nil {
             try receiver.driver?.drain()
@@ -332,6 +342,7 @@ final class ClusterWorld {
             memberID: sender.identity.memberID)
         let header = writer.header
         try demand(header.appliedIndex >= offered.snapshot!.index, "an image older than its message")
+
         guard let core = node.core else { return false }
         let offer = offered.offering(index: header.appliedIndex, term: header.appliedTerm)
         let receiver = SnapshotReceiver(of: offer, at: core)
@@ -339,14 +350,18 @@ final class ClusterWorld {
             node.driver?.deliver(offer)
             return true
         }
+
         var refusal = receiver.refusal(clusterID: header.clusterID, appliedIndex: header.appliedIndex)
         guard refusal == nil else { return false }
+
         let incoming = MemoryBackend()
         let restore = try SnapshotRestore(into: incoming)
         while let chunk = try writer.nextChunk() { try chunk.withUnsafeBytes { try restore.append($0) } }
         _ = try restore.finish { refusal = receiver.accept(&$0) }
         if case .otherHistory(_, let proof) = refusal { node.driver?.deliver(proof) }
         guard refusal == nil else { return false }
+
+        // The member installs the snapshot by a restart.
         node.incoming = incoming
         _ = try take(from: node)
         crash(node, losesPower: installCrash != .none)
@@ -356,6 +371,7 @@ final class ClusterWorld {
             node.backend.close()
             node.backend = incoming
         }
+
         if crash == .none {
             try open(node)
             node.installs += 1
@@ -368,11 +384,13 @@ final class ClusterWorld {
 
     private func check(_ node: Node) throws {
         guard let core = node.core, tamper == nil, !isDivided else { return }
+
         let index = core.store.appliedIndex.rawValue
         if let known = hashes[index] {
             try demand(known == core.store.stateHash, "member \(node.id.rawValue): the state at entry \(index)")
         }
         hashes[index] = core.store.stateHash
+
         let table = core.stateMachine.published.withLock { $0.table }
         let configuration = core.replica.configuration
         try demand(

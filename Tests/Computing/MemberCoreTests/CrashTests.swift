@@ -10,22 +10,29 @@ import Testing
     func crashes(seed: UInt64) throws {
         let world = World(seed: seed)
         world.workload.raisesAlarms = seed % 3 == 0
+
         for life in 0..<world.random.next(in: 2..<7) {
-            do { try world.open(campaigns: !world.random.chance(oneIn: 6)) } catch let error as StartError {
+            do {
+                try world.open(campaigns: !world.random.chance(oneIn: 6))
+            } catch let error as StartError {
                 throw Mismatch("life \(life): \(error)")
             }
-            // Some processes end during the replay of the log, others after much work.
+
+            // Some processes stop during the replay of the log, others after much work.
             let steps = world.random.chance(oneIn: 3) ? world.random.next(in: 0..<6) : world.random.next(in: 0..<250)
             for _ in 0..<steps { try Self.step(world) }
             if world.random.chance(oneIn: 3) { try world.settle() }
             world.die(losesPower: !world.random.chance(oneIn: 4))
         }
+
         try world.open()
         try world.settle()
+
         // All data may be persisted and swept, too.
         while try #require(world.driver).hasWork(.store) { try world.take(.store) }
         for _ in 0..<20 { try world.take(.idleApply) }
         while try #require(world.driver).hasWork(.store) { try world.take(.store) }
+
         world.die(losesPower: true)
         try world.open()
         try world.settle()
@@ -54,16 +61,19 @@ import Testing
         // Disables alarms, because a member would append an extra entry to clear its own alarm.
         world.workload.raisesAlarms = false
         try world.open(campaigns: false)
+
         for _ in 0..<10 { world.proposeRandomly() }
         world.read()
         try world.drain()
         #expect(world.states.count == 2)
         #expect(world.refusedReads == 0)
+
         try #require(world.driver).campaign()
         try world.drain()
         // The log has ten requests and the first entry of the term.
         #expect(world.states.count == 13)
-        #expect(world.refusedReads == 0 && world.waitingReads == 0)
+        #expect(world.refusedReads == 0)
+        #expect(world.waitingReads == 0)
         try world.settle()
     }
 }

@@ -16,6 +16,7 @@ import Testing
             _ = try fixture.stateMachine.apply(index: entry.index, term: entry.term, payload: entry.payload, now: 0)
         }
         try fixture.persistAll()
+
         var turn = StoreTurn(store: fixture.store, writer: fixture.writer)
         _ = turn.nextCommit(StoreView(freeBytes: freeMiB.map { $0 << 20 } ?? .max, isLogFull: false), now: 0)
         return HistorySpace(

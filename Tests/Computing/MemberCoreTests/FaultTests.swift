@@ -13,6 +13,7 @@ import Testing
     private static func run(_ world: World) throws {
         try world.open()
         try world.drain()
+
         for step in 0..<120 {
             try CrashTests.step(world)
             // The restart in the middle makes operations of the recovery fail, too.
@@ -21,6 +22,7 @@ import Testing
                 try world.open()
             }
         }
+
         try world.drain()
         while world.driver!.hasWork(.store) { try world.take(.store) }
         try world.take(.replica)
@@ -34,6 +36,7 @@ import Testing
         } catch let error where error is StartError || error is MemberStop || error is IOError {
             // The fault has stopped the process. Any other error fails the test.
         }
+
         world.die(losesPower: losesPower)
         do {
             try world.open()
@@ -53,6 +56,7 @@ import Testing
         try Self.run(clean)
         let count = clean.fileSystem.operationCount
         #expect(count > 60)
+
         for number in 1...count {
             let world = World(seed: seed)
             world.fileSystem.inject(MemoryFault(after: number, errno: errno))
@@ -66,6 +70,7 @@ import Testing
         try Self.run(clean)
         let count = clean.backend.commitCount
         #expect(count > 3)
+
         for number in 1...count {
             for outcome in [MemoryBackend.FailureOutcome.lost, .stored] {
                 let world = World(seed: seed)
@@ -87,6 +92,7 @@ import Testing
         world.workload.raisesAlarms = false
         try world.open()
         try world.drain()
+
         var waited = 0
         for _ in 0..<4 {
             // Limits the remaining room at a random moment.
@@ -95,16 +101,19 @@ import Testing
             for _ in 0..<80 { try CrashTests.step(world) }
             try world.drain()
             if try #require(world.driver).isLogWaiting { waited += 1 }
+
             if world.random.chance(oneIn: 3) {
                 world.die(losesPower: world.random.chance(oneIn: 2))
                 world.fileSystem.setCapacity(bytes: .max)
                 try world.open()
             }
+
             world.fileSystem.setCapacity(bytes: .max)
             if try #require(world.driver).isLogWaiting { try world.take(.replica) }
             #expect(try #require(world.driver).isLogWaiting == false)
             try world.settle()
         }
+
         world.die(losesPower: true)
         try world.open()
         try world.settle()

@@ -21,11 +21,13 @@ import Testing
         func index() -> LogIndex {
             random.chance(oneIn: 3) ? LogIndex(near(replica.lastIndex.rawValue)) : replica.lastIndex
         }
+
         var message = Message(
             type: type, to: target.id, from: sender, term: term(), logTerm: term(), index: index(), commit: index(),
             bootstrap: random.chance(oneIn: 4) ? 77 : 0, reject: random.chance(oneIn: 2), rejectHint: index(),
             context: random.chance(oneIn: 2) ? Message.transferContext : Bytes())
         if type == .propose || type == .readIndex { message.term = .zero }
+
         if type != .snapshot, random.chance(oneIn: 2) {
             message.entries = (1...3).map {
                 Entry(term: message.term, index: message.index.advanced(by: $0), payload: "forged")
@@ -45,6 +47,7 @@ import Testing
         world.put(try world.elect())
         try world.settle()
         try world.tick(3)
+
         for round in 0..<80 {
             for target in world.nodes {
                 let others = world.nodes.map(\.id).filter { $0 != target.id } + [MemberID(99)]
@@ -55,9 +58,11 @@ import Testing
             world.put(world.nodes[round % 3])
             try world.tick()
         }
+
         // The world compares every entry that is applied.
         try world.settle()
         #expect(world.nodes.allSatisfy { $0.driver?.contradiction == nil })
+
         let put = world.put(world.nodes[0])
         let read = world.read(world.nodes[1])
         try world.wait("the cluster goes on") {
@@ -75,10 +80,12 @@ import Testing
         try world.settle()
         let node = try world.add(
             joiner.id, .joining(clusterID: ClusterWorld.clusterID, members: [ClusterWorld.member(1), joiner]))
+
         for term in [1 << 31, 1 << 40, 1 << 47, 1 << 60] as [UInt64] {
             node.driver?.deliver(Message(type: .heartbeat, to: node.id, from: leader.id, term: Term(term)))
             try world.run()
         }
+
         try world.settle()
         #expect(node.store?.appliedIndex == leader.store?.appliedIndex)
     }

@@ -27,11 +27,14 @@ import Testing
         let ids = (0..<3).map { _ in world.put(follower) }
         let read = world.read(follower)
         try world.run()
-        #expect(ids.allSatisfy { world.outcome($0, at: follower) == nil } && follower.readable.isEmpty)
+        #expect(ids.allSatisfy { world.outcome($0, at: follower) == nil })
+        #expect(follower.readable.isEmpty)
+
         world.cutLinks = []
         follower.driver?.deliver(.connected(leader.id))
         try world.run()
-        #expect(ids.allSatisfy { Self.applications(of: $0, at: follower) == 1 } && follower.readable == [read])
+        #expect(ids.allSatisfy { Self.applications(of: $0, at: follower) == 1 })
+        #expect(follower.readable == [read])
     }
 
     @Test("A lost proposal is sent again after some ticks, or as soon as a later one is answered")
@@ -40,12 +43,15 @@ import Testing
         world.cutLinks = [[follower.id, leader.id]]
         let lost = world.put(follower)
         try world.run()
+
         world.cutLinks = []
         try world.tick(6)
         #expect(Self.applications(of: lost, at: follower) == 1)
+
         world.cutLinks = [[follower.id, leader.id]]
         let again = world.put(follower)
         try world.run()
+
         world.cutLinks = []
         let later = world.put(follower)
         try world.run()
@@ -58,9 +64,11 @@ import Testing
         world.cutLinks = [[follower.id, leader.id]]
         let large = world.put(follower, "k", Bytes([UInt8](repeating: 1, count: 140_000)))
         try world.run()
+
         world.cutLinks = []
         try world.tick(12)
         #expect(Self.applications(of: large, at: follower) == 0)
+
         try world.tick(5)
         #expect(Self.applications(of: large, at: follower) == 1)
     }
@@ -73,10 +81,12 @@ import Testing
         let put = world.put(follower)
         try world.run()
         #expect(Self.applications(of: put, at: third) == 1)
+
         for _ in 0..<3 {
             follower.driver?.deliver(.connected(leader.id))
             try world.run()
         }
+
         world.cutLinks = []
         try world.settle()
         #expect(world.nodes.allSatisfy { Self.applications(of: put, at: $0) == 1 })
@@ -87,10 +97,12 @@ import Testing
     func leaderDies(seed: UInt64) throws {
         let (world, leader, follower) = try Self.world(seed: seed)
         let third = world.nodes.first { $0 !== leader && $0 !== follower }!
+
         // The leader has the requests but cannot send them to any member.
         world.cutLinks = [[leader.id, follower.id], [leader.id, third.id]]
         let ids = [world.put(follower), world.put(follower), world.put(third)]
         try world.run()
+
         world.crash(leader, losesPower: false)
         world.cutLinks = []
         let begin = world.now
@@ -98,9 +110,12 @@ import Testing
             ids.allSatisfy { world.outcome($0, at: third) != nil && world.outcome($0, at: follower) != nil }
         }
         #expect(world.now - begin < 6_000_000_000)
+
         try world.open(leader)
         try world.settle()
-        for node in world.nodes { for id in ids { #expect(Self.applications(of: id, at: node) <= 1) } }
+        for node in world.nodes {
+            for id in ids { #expect(Self.applications(of: id, at: node) <= 1) }
+        }
         #expect(follower.store?.currentRevision == 4)
     }
 
@@ -125,16 +140,22 @@ import Testing
         let change = world.change(old, .update(old.id, peerURLs: ["http://q:1"]))
         try world.wait("another leader") { world.leader.map { $0 !== old } ?? false }
         try world.tick(10)
-        #expect(world.outcome(put, at: old) == nil && old.dropped.isEmpty)
+        #expect(world.outcome(put, at: old) == nil)
+        #expect(old.dropped.isEmpty)
+
         world.isolate(old, false)
         try world.settle()
         #expect(world.nodes.allSatisfy { Self.applications(of: put, at: $0) == 1 })
+
         // The old leader has made the checks for this change, so the change is not forwarded, and its client gets an
         // error.
-        #expect(old.dropped.map(\.id) == [change] && old.dropped.first?.error == .superseded)
+        #expect(old.dropped.map(\.id) == [change])
+        #expect(old.dropped.first?.error == .superseded)
+
         let late = world.change(old, .update(old.id, peerURLs: ["http://q:2"]))
         try world.run()
-        #expect(old.dropped.last?.id == late && old.dropped.last?.error == .notLeader)
+        #expect(old.dropped.last?.id == late)
+        #expect(old.dropped.last?.error == .notLeader)
     }
 
     @Test("An overloaded leader refuses proposals, and the follower's client gets the error")
@@ -144,16 +165,20 @@ import Testing
         leader.driver?.isLogStalled = true
         let third = world.nodes.first { $0 !== leader && $0 !== follower }!
         world.crash(third)
+
         let value = Bytes([UInt8](repeating: 7, count: 900_000))
         let ids = (0..<80).map { _ in world.put(follower, "k", value) }
         try world.run()
+
         world.cutLinks = []
         follower.driver?.deliver(.connected(leader.id))
         leader.driver?.isLogStalled = false
         try world.open(third)
         try world.settle()
+
         let refused = Set(follower.dropped.map(\.id))
-        #expect(!refused.isEmpty && refused.count < ids.count)
+        #expect(!refused.isEmpty)
+        #expect(refused.count < ids.count)
         for id in ids { #expect(refused.contains(id) != (world.outcome(id, at: follower) != nil)) }
     }
 
@@ -161,6 +186,7 @@ import Testing
     func chaos(seed: UInt64) throws {
         let world = try ClusterWorld(seed: seed, count: 3)
         try world.elect()
+
         world.isNetworkBad = true
         var ids: [UInt64] = []
         for round in 0..<20 {
@@ -168,6 +194,7 @@ import Testing
             try world.tick(1)
             if round % 5 == 4, let leader = world.leader { leader.driver?.deliver(.abdicate) }
         }
+
         world.isNetworkBad = false
         try world.wait("all are done") {
             ids.allSatisfy { id in world.nodes.contains { world.outcome(id, at: $0) != nil } }

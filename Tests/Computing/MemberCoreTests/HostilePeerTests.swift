@@ -9,6 +9,7 @@ import Testing
 @Suite struct HostilePeerTests {
     private static func tamper(_ message: inout Message, _ random: inout PRNG) {
         guard message.type != .snapshot, random.chance(oneIn: 6) else { return }
+
         func near(_ value: UInt64, _ random: inout PRNG) -> UInt64 {
             switch random.next(in: 0..<8) {
             case 0: return 0
@@ -18,6 +19,7 @@ import Testing
                 return random.chance(oneIn: 2) ? value + step : value - min(value, step)
             }
         }
+
         switch random.next(in: 0..<9) {
         case 0: message.index = LogIndex(near(message.index.rawValue, &random))
         case 1: message.logTerm = Term(near(message.logTerm.rawValue, &random))
@@ -33,6 +35,7 @@ import Testing
             message.entries[position].term = Term(near(message.entries[position].term.rawValue, &random))
         default: message.context = Bytes([UInt8](repeating: 0xff, count: random.next(in: 0..<10)))
         }
+
         // Forwarded messages belong to no term, and this test does not cover snapshots.
         if message.type == .snapshot { message.type = .heartbeat }
     }
@@ -41,6 +44,7 @@ import Testing
     func nobodyStops(seed: UInt64) throws {
         let world = try ClusterWorld(seed: seed, count: 3)
         try world.elect()
+
         world.tamper = Self.tamper
         for step in 0..<150 {
             let node = world.nodes[world.random.next(in: 0..<3)]
@@ -49,6 +53,7 @@ import Testing
             if step % 9 == 0 { node.driver?.deliver(.transferLeadership(to: world.nodes[step % 3].id)) }
             try world.tick(1)
         }
+
         #expect(world.nodes.allSatisfy { $0.driver != nil })
     }
 }

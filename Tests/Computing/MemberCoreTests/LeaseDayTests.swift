@@ -54,12 +54,14 @@ import Testing
         mutating func run(hours: UInt64) throws {
             try world.open()
             try world.drain()
+
             let end = world.now + hours * 3600 * second
             var nextPersist = world.now
             while world.now < end {
                 world.advance(nanoseconds: UInt64(random.next(in: 200_000_000..<2_000_000_000)))
                 if leases.count < 40, random.chance(oneIn: 20) { grant() }
                 try renew()
+
                 try world.take(.replica)
                 try world.drain()
                 try take()
@@ -67,11 +69,13 @@ import Testing
                     try world.take(.store)
                     nextPersist = world.now + 8 * second
                 }
+
                 for (id, lease) in leases {
                     try demand(world.now <= lease.latest + slack, "lease \(id) outlives \(lease) at \(world.now)")
                 }
                 if random.chance(oneIn: 6000) { try restart() }
             }
+
             try world.settle()
         }
 
@@ -91,6 +95,7 @@ import Testing
                     leases[id]!.renewsEvery = nil
                     continue
                 }
+
                 do throws(LeaseError) {
                     let renewal = try lessor.renew(id: LeaseID(id), now: world.now)
                     leases[id]!.latest = max(leases[id]!.latest, world.now + leases[id]!.ttl)
@@ -109,7 +114,8 @@ import Testing
         private mutating func take() throws {
             let states = world.states
             for index in seen..<max(seen, states.count) {
-                let (before, after) = (states[index - 1].leases, states[index].leases)
+                let before = states[index - 1].leases
+                let after = states[index].leases
                 for (id, lease) in after where before[id] == nil {
                     let ttl = UInt64(lease.ttlSeconds) * second
                     leases[id] = Expectation(
@@ -117,6 +123,7 @@ import Testing
                         renewsEvery: random.chance(oneIn: 4) ? nil : max(second, ttl / 3),
                         nextRenewal: world.now + ttl / 3)
                 }
+
                 for id in before.keys where after[id] == nil {
                     guard let lease = leases.removeValue(forKey: id) else { throw Mismatch("\(id) revoked twice") }
                     try demand(world.now >= lease.earliest, "lease \(id) ended early: \(lease) at \(world.now)")
@@ -127,7 +134,7 @@ import Testing
             seen = states.count
         }
 
-        /// Ends the process and starts it again after some time. Leases with a checkpoint keep their remaining time,
+        /// Stops the process and starts it again after some time. Leases with a checkpoint keep their remaining time,
         /// the others get their full TTL.
         private mutating func restart() throws {
             restarts += 1
@@ -137,6 +144,7 @@ import Testing
             try world.open()
             try world.drain()
             try take()
+
             for id in leases.keys {
                 let lease = leases[id]!
                 let rest = lease.latest > died ? lease.latest - died : 0

@@ -18,6 +18,7 @@ import Testing
             // The commit index only reaches the disk with the next entries.
             try world.run()
         }
+
         try world.settle()
         for node in world.nodes { world.crash(node, losesPower: false) }
         return world
@@ -35,7 +36,9 @@ import Testing
             try world.run()
             return empty.core?.replica.inspect { $0.vote }
         }
+
         #expect(try vote() == MemberID.none)
+
         request.echo = empty.options.replica.nonce
         #expect(try vote() == MemberID(1))
     }
@@ -45,6 +48,7 @@ import Testing
         arguments: 0..<10 as Range<UInt64>, [5, 400])
     func foundedAnew(seed: UInt64, putsAfter: Int) throws {
         let world = try stoppedCluster(seed: seed, puts: 30)
+
         // From here on there are two histories.
         world.forgetHistory()
         let intact = world.node(3)
@@ -56,6 +60,7 @@ import Testing
         let leader = try world.elect()
         for number in 0..<putsAfter { world.put(leader, "k", Bytes(utf8: "new \(number)")) }
         try world.settle()
+
         try world.open(intact)
         let before = intact.store?.currentRevision
         let read = world.read(intact)
@@ -64,11 +69,13 @@ import Testing
             Issue.record("\(String(describing: intact.driver?.contradiction))")
             return
         }
+
         #expect(!intact.readable.contains(read))
         #expect(intact.store?.currentRevision ?? 0 >= before ?? 0)
         #expect(intact.installs == 0)
         #expect(intact.driver?.end == nil)
         try world.wait(ticksMax: 5, "the process ends after its last messages") { intact.driver?.end != nil }
+
         // The other members continue.
         #expect(world.nodes.allSatisfy { $0 === intact || $0.driver?.contradiction == nil })
         let put = world.put(leader)
@@ -86,6 +93,7 @@ import Testing
         let behind = try #require(world.nodes.first { $0 !== leader })
         let forgetful = try #require(world.nodes.first { $0 !== leader && $0 !== behind })
         world.crash(behind, losesPower: false)
+
         // Copies one member's disk, to roll it back later. The restored disk shows no sign of the rollback.
         let disk = forgetful.fileSystem.copy(seed: seed)
         for number in 1..<16 {
@@ -93,6 +101,7 @@ import Testing
             try world.run()
         }
         try world.settle()
+
         world.crash(leader, losesPower: false)
         world.crash(forgetful, losesPower: false)
         world.forgetHistory()
@@ -100,6 +109,7 @@ import Testing
         try world.open(forgetful)
         try world.open(behind)
         try world.elect()
+
         try world.open(leader)
         try world.wait("the member that holds all finds out") { leader.driver?.contradiction != nil }
         #expect(world.nodes.filter { $0.driver?.raft.refusesClients == true }.map(\.id) == [leader.id])
@@ -116,6 +126,7 @@ import Testing
         let world = try stoppedCluster(seed: seed, puts: 5)
         let restored = Array(world.nodes.prefix(2))
         let copies = restored.map { ($0.fileSystem.copy(seed: seed), $0.backend.copy()) }
+
         for node in world.nodes { try world.open(node) }
         let leader = try world.elect()
         for number in 0..<10 {
@@ -123,6 +134,7 @@ import Testing
             try world.run()
         }
         try world.settle()
+
         for node in world.nodes { world.crash(node, losesPower: false) }
         world.forgetHistory()
         for (node, copy) in zip(restored, copies) {
@@ -132,6 +144,7 @@ import Testing
         let other = try world.elect()
         for number in 0..<putsAfter { world.put(other, "k", Bytes(utf8: "new \(number)")) }
         try world.settle()
+
         let intact = world.node(3)
         try world.open(intact)
         try world.wait("the intact member finds out") { intact.driver?.contradiction != nil }
@@ -139,6 +152,7 @@ import Testing
             Issue.record("\(String(describing: intact.driver?.contradiction))")
             return
         }
+
         #expect(restored.allSatisfy { $0.driver?.contradiction == nil })
         // The intact member has installed no snapshot, even if the others' logs start after its last entry.
         #expect(intact.installs == 0)

@@ -27,7 +27,9 @@ import Testing
         do throws(MembershipError) {
             try body()
             return nil
-        } catch { return error }
+        } catch {
+            return error
+        }
     }
 
     @Test("A voter is added only if enough members are started and connected")
@@ -37,12 +39,14 @@ import Testing
                 try MembershipChecks.add(Self.member(20, isStarted: false, isLearner: isLearner), situation)
             }
         }
+
         #expect(add(Self.situation(voters: 1)) == nil)
         #expect(add(Self.situation(voters: 2)) == nil)
         #expect(add(Self.situation(voters: 2, started: 1)) == .notEnoughStarted)
         #expect(add(Self.situation(voters: 3, started: 2)) == .notEnoughStarted)
         #expect(add(Self.situation(voters: 4, started: 3)) == nil)
         #expect(add(Self.situation(voters: 3, connected: 2)) == .unhealthy)
+
         // The connected members must form a quorum of the new cluster. Source: etcd's tests with one and two members
         // down.
         for (voters, connected, isAllowed) in [(4, 3, true), (5, 4, true), (5, 3, false), (2, 1, false)] {
@@ -50,13 +54,16 @@ import Testing
             #expect(add(Self.situation(voters: voters, connected: connected)) == expected)
             #expect(add(Self.situation(voters: voters, connected: connected), isLearner: true) == expected)
         }
+
         var lax = Self.situation(voters: 3, started: 1, connected: 1)
         lax.isStrict = false
         #expect(add(lax) == nil)
+
         // A learner does not change the quorum. But the number of learners is limited, and the voters must be healthy.
         #expect(add(Self.situation(voters: 3, connected: 2), isLearner: true) == .unhealthy)
         #expect(add(Self.situation(voters: 3, started: 1), isLearner: true) == nil)
         #expect(add(Self.situation(voters: 3, learners: 1), isLearner: true) == .tooManyLearners)
+
         var same = Self.situation(voters: 3)
         same.table = MemberTable(members: same.table.members, removed: [MemberID(20)])
         #expect(add(same) == .memberNotFound)
@@ -67,15 +74,18 @@ import Testing
         func remove(_ id: UInt64, _ situation: MembershipChecks.Situation) -> MembershipError? {
             Self.refusal { () throws(MembershipError) in try MembershipChecks.remove(MemberID(id), situation) }
         }
+
         #expect(remove(3, Self.situation(voters: 3)) == nil)
         #expect(remove(1, Self.situation(voters: 1)) == .notEnoughStarted)
         #expect(remove(1, Self.situation(voters: 2)) == nil)
         #expect(remove(1, Self.situation(voters: 3, started: 2)) == .notEnoughStarted)
+
         // The member that is down can be removed. A running member cannot, because the rest would have no quorum.
         #expect(remove(3, Self.situation(voters: 3, connected: 2)) == nil)
         #expect(remove(2, Self.situation(voters: 3, connected: 2)) == .unhealthy)
         #expect(remove(10, Self.situation(voters: 3, connected: 1, learners: 1)) == nil)
         #expect(remove(77, Self.situation(voters: 3)) == .memberNotFound)
+
         var lax = Self.situation(voters: 1)
         lax.isStrict = false
         #expect(remove(1, lax) == .notEnoughStarted)
@@ -90,6 +100,7 @@ import Testing
                 try MembershipChecks.promote(MemberID(id), situation)
             }
         }
+
         let three = Self.situation(voters: 3, learners: 1)
         #expect(promote(10, match: 900, three) == nil)
         #expect(promote(10, match: 899, three) == .learnerNotReady)
@@ -97,6 +108,7 @@ import Testing
         #expect(promote(44, match: 900, three) == .memberNotFound)
         #expect(promote(10, match: 900, Self.situation(voters: 3, started: 1, learners: 1)) == .notEnoughStarted)
         #expect(promote(10, match: 900, Self.situation(voters: 1, learners: 1)) == nil)
+
         var large = three
         large.match[MemberID(1)] = LogIndex(UInt64.max)
         #expect(promote(10, match: .max / 2, large) == .learnerNotReady)
@@ -110,6 +122,7 @@ import Testing
                 try MembershipChecks.update(MemberID(id), peerURLs: urls, situation)
             }
         }
+
         #expect(update(1, ["http://p:1", "http://x:1"]) == nil)
         #expect(update(1, ["http://p:2"]) == .peerURLExists)
         #expect(update(9, ["http://x:2"]) == .memberNotFound)

@@ -3,6 +3,7 @@ import MartletPrimitives
 import MartletRaftCore
 import Testing
 
+/// Tests the encoding of Raft messages between members.
 @Suite struct MessageCodecTests {
     private static func message(_ random: inout PRNG) -> Message {
         func number() -> UInt64 { random.next() >> UInt64(random.next(in: 2..<64)) }
@@ -10,12 +11,17 @@ import Testing
             Bytes((0..<random.next(in: 0..<most)).map { _ in UInt8.random(in: 0...255, using: &random) })
         }
         func members() -> [MemberID] { (0..<random.next(in: 0..<4)).map { _ in MemberID(number()) } }
+
         var message = Message(
             type: MessageType.allCases[random.next(in: 0..<MessageType.allCases.count)], to: MemberID(random.next()),
             from: MemberID(random.next()), term: Term(number()), logTerm: Term(number()), index: LogIndex(number()),
             commit: LogIndex(number()), bootstrap: random.next(), reject: random.chance(oneIn: 2),
             rejectHint: LogIndex(number()), context: bytes(20))
-        if random.chance(oneIn: 2) { (message.nonce, message.echo) = (random.next(), random.next()) }
+        if random.chance(oneIn: 2) {
+            message.nonce = random.next()
+            message.echo = random.next()
+        }
+
         let first = number()
         for offset in 0..<random.next(in: 0..<5) {
             let kind = [EntryKind.normal, .configurationChange, .configurationChangeV2][random.next(in: 0..<3)]
@@ -24,6 +30,7 @@ import Testing
                     term: Term(number()), index: LogIndex((first >> 1) + UInt64(offset)), kind: kind,
                     payload: bytes(300)))
         }
+
         if message.type == .snapshot {
             let state = ConfigurationState(
                 voters: members(), learners: members(), votersOutgoing: members(), learnersNext: members(),
@@ -64,6 +71,7 @@ import Testing
                 }
                 if bytes.isEmpty { break }
             }
+
             do throws(MessageCodec.Failure) {
                 let message = try Self.decode(bytes)
                 #expect(try Self.decode(MessageCodec.encode(message).array) == message)
@@ -72,6 +80,7 @@ import Testing
                 #expect(!"\(error)".contains("\n"))
             }
         }
+
         #expect(refused > 20)
     }
 
@@ -85,8 +94,11 @@ import Testing
             do throws(MessageCodec.Failure) {
                 _ = try Self.decode(MessageCodec.encode(message).array)
                 return false
-            } catch { return true }
+            } catch {
+                return true
+            }
         }
+
         #expect(!refuses { _ in })
         #expect(refuses { $0.term = Term(most) })
         #expect(refuses { $0.logTerm = Term(most) })
@@ -95,6 +107,7 @@ import Testing
         #expect(refuses { $0.rejectHint = LogIndex(most) })
         #expect(refuses { $0.entries = [Entry(term: Term(1), index: LogIndex(most))] })
         #expect(refuses { $0.entries = [Entry(term: Term(most), index: LogIndex(1))] })
+
         #expect(refuses { $0.type = .snapshot })
         #expect(
             refuses {
@@ -107,6 +120,7 @@ import Testing
                 $0.snapshot = SnapshotMetadata(
                     configurationState: ConfigurationState(), index: LogIndex(most), term: Term(1))
             })
+
         for type in [0, 1, 10, 11, 12, 19, 200] as [UInt8] {
             #expect(throws: MessageCodec.Failure.self) { try Self.decode([8, type] + (type > 127 ? [1] : [])) }
         }

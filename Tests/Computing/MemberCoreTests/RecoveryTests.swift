@@ -7,7 +7,7 @@ import MartletStateMachine
 import MartletWriteAheadLog
 import Testing
 
-/// Data directories with parts that do not match are refused. The error names the place.
+/// Data directories with parts that do not match are refused. The error names the path.
 @Suite struct RecoveryTests {
     /// A stopped member that has applied and persisted some puts.
     private static func world(losesPower: Bool = true) throws -> World {
@@ -15,6 +15,7 @@ import Testing
         world.options.log.segmentBytes = 64 << 10
         try world.open()
         try world.drain()
+
         for number in 0..<20 { world.propose(.put(PutOperation(key: "k", value: Bytes(utf8: "\(number)")))) }
         try world.settle()
         while try #require(world.driver).hasWork(.store) { try world.take(.store) }
@@ -26,7 +27,9 @@ import Testing
         do {
             try world.open()
             return "opened"
-        } catch let error as StartError { return error.description }
+        } catch let error as StartError {
+            return error.description
+        }
     }
 
     private static func logPath(_ world: World) throws -> String {
@@ -42,9 +45,11 @@ import Testing
         let bytes = try #require(world.fileSystem.contents(of: path))
         world.fileSystem.replaceContents(
             of: path, with: bytes[..<512] + [UInt8](repeating: 0, count: bytes.count - 512))
+
         let refusal = try Self.refusal(world)
         #expect(refusal.contains("entries 2 to 22 are lost"), "\(refusal)")
-        #expect(refusal.contains("data/wal") && !refusal.contains("\n"))
+        #expect(refusal.contains("data/wal"))
+        #expect(!refusal.contains("\n"))
     }
 
     @Test("A store without its log and a log without its store are refused")
@@ -54,6 +59,7 @@ import Testing
         let bytes = try #require(world.fileSystem.contents(of: path))
         try world.fileSystem.remove(path)
         #expect(try Self.refusal(world).contains("data/wal contains no log although memory belongs to a member"))
+
         // Only the log exists, and the store is empty.
         let other = World(seed: 4)
         try other.fileSystem.createDirectory("data")
@@ -68,16 +74,20 @@ import Testing
         let world = try Self.world()
         world.flags.memberID = MemberID(5)
         world.flags.cluster = .new(clusterID: 6, members: [ClusterMember(id: MemberID(5), name: "m1", peerURLs: [])])
+
         try world.open()
         try world.settle()
         let identity = try #require(world.driver).core.identity
-        #expect(identity.memberID == MemberID(World.memberID) && identity.clusterID == World.clusterID)
+        #expect(identity.memberID == MemberID(World.memberID))
+        #expect(identity.clusterID == World.clusterID)
         world.die(losesPower: true)
+
         let stranger = World(seed: 9)
         stranger.flags.cluster = .new(clusterID: 77, members: stranger.flags.proposed.members)
         try stranger.open()
         try stranger.settle()
         stranger.die(losesPower: true)
+
         let path = try Self.logPath(world)
         world.fileSystem.replaceContents(
             of: path, with: try #require(stranger.fileSystem.contents(of: try Self.logPath(stranger))))
@@ -93,11 +103,13 @@ import Testing
             try world.fileSystem.syncDirectory(".")
             world.options.walDirectory = "logs/wal"
         }
+
         try world.open()
         try world.drain()
         world.propose(.put(PutOperation(key: "a", value: "1")))
         try world.settle()
         #expect(world.model.revision == 2)
+
         world.die(losesPower: true)
         #expect(try world.fileSystem.exists("data"))
         try world.open()

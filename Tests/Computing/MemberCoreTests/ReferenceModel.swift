@@ -79,7 +79,7 @@ struct ReferenceModel {
 
     // MARK: Applying
 
-    /// Applies one entry. The result has the exact bytes of the answer.
+    /// Applies one entry. The result has the exact bytes of the response.
     mutating func apply(_ operation: Operation, term: Term) -> ApplyOutcome {
         let before = self
         // A CORRUPT alarm hides results if the alarm names this member or a member that does not exist.
@@ -125,6 +125,7 @@ struct ReferenceModel {
             let path = decide(txn)
             var remaining = path[...]
             try check(txn, &remaining)
+
             var writer = ModelWriter(self)
             remaining = path[...]
             let rest = writer.txn(txn, &remaining)
@@ -141,6 +142,7 @@ struct ReferenceModel {
             if id == 0 { throw Refusal(.leaseNotFound) }
             if ttlSeconds > 9_000_000_000 { throw Refusal(.leaseTTLTooLarge) }
             if leases[id] != nil { throw Refusal(.leaseExists) }
+
             leases[id] = LeaseState(ttlSeconds: max(ttlSeconds, ttlSecondsMin))
             answer.message(1, header(term))
             answer.number(2, id)
@@ -187,6 +189,7 @@ struct ReferenceModel {
             if alarms.remove(alarm) ?? full != nil { shown = [alarm] }
         default: throw Refusal(.malformed)
         }
+
         var answer = PlainMessage()
         answer.message(1, header(term))
         for alarm in shown.sorted(by: { ($0.kind.rawValue, $0.member) < ($1.kind.rawValue, $1.member) }) {
@@ -227,6 +230,7 @@ struct ReferenceModel {
         if compare.target == 3 {
             return Self.matches(compare.result, record.value < compare.value, record.value == compare.value)
         }
+
         let number =
             switch compare.target {
             case 0: record.version
@@ -297,6 +301,7 @@ private struct ModelWriter {
             lease: put.ignoresLease ? old?.lease ?? 0 : put.lease)
         model.histories[put.key, default: []].append(ModelVersion(main: before + 1, record: record))
         changes += 1
+
         var answer = PlainMessage()
         if put.wantsPrevious, let old { answer.message(2, old.encoded(put.key).array) }
         return answer.bytes
@@ -319,6 +324,7 @@ private struct ModelWriter {
         let at = range.revision <= 0 ? readRevision : range.revision
         var keys = model.keys(range.key, range.end, at: at)
         let count = keys.count
+
         var answer = PlainMessage()
         var isCut = false
         if range.countOnly {
@@ -327,6 +333,7 @@ private struct ModelWriter {
             keys = Array(keys.prefix(Int(range.limit)))
             isCut = true
         }
+
         for key in keys {
             answer.message(2, model.live(key, at: at)!.encoded(key, keysOnly: range.keysOnly).array)
         }
@@ -349,6 +356,7 @@ private struct ModelWriter {
             case .delete(let operation): (field, rest) = (3, delete(operation))
             case .txn(let nested): (field, rest) = (4, self.txn(nested, &path))
             }
+
             // The header of a nested transaction exists but is empty.
             inner.message(1, field == 4 ? [] : innerHeader())
             var response = PlainMessage()

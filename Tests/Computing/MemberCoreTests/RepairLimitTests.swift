@@ -24,7 +24,8 @@ import Testing
         var age = RepairAge(number: 30)
         var writes = 0
         var hours = 0
-        // The machine runs five hours a day, and the member looks once a minute.
+
+        // The machine runs five hours a day, and the member checks once a minute.
         while age.number != 0, hours < 100 {
             for minute in 0..<Int64(60) {
                 let next = age.advanced(to: 30 + Int64(hours % 5) * 3600 + minute * 60)
@@ -33,7 +34,9 @@ import Testing
             }
             hours += 1
         }
-        #expect((24...31).contains(hours) && writes <= hours)
+
+        #expect((24...31).contains(hours))
+        #expect(writes <= hours)
     }
 
     @Test func refusedTransfersWaitForRoomOrTime() throws {
@@ -41,11 +44,13 @@ import Testing
         let files = MemoryFileSystem(seed: 1, capacityBytes: Int(free))
         try files.createDirectory("snap")
         try files.syncDirectory(".")
+
         for _ in 0..<TransferFailures.countMax {
             #expect(TransferFailures(in: "snap", files).allowsTransfer(freeBytes: free, now: 50))
             try TransferFailures.note(in: "snap", files, now: 50)
             files.crash()
         }
+
         let failures = TransferFailures(in: "snap", files)
         #expect(!failures.allowsTransfer(freeBytes: free + (2 << 20), now: 60))
         #expect(!failures.allowsTransfer(freeBytes: free, now: 10))

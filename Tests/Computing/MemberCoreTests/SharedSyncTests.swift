@@ -11,6 +11,7 @@ import Testing
         let world = try ClusterWorld(seed: 1, count: 3) { $0.leases.deferredSecondsMin = 15 }
         try world.settle()
         let leader = try world.elect()
+
         world.propose(leader, .grant(id: 7, ttlSeconds: 15))
         if withKey { world.propose(leader, .put(PutOperation(key: "k", value: "v", lease: 7))) }
         try world.run()
@@ -25,6 +26,7 @@ import Testing
     @Test func itWaitsForTwoSecondsAtMost() throws {
         let (world, leader) = try expired(withKey: false)
         #expect(leases(at: leader) == 1)
+
         try world.tick(20)
         #expect(leases(at: leader) == 0)
     }
@@ -34,6 +36,7 @@ import Testing
         let (world, leader) = try expired(withKey: false)
         let write = world.propose(world.node(member), .put(PutOperation(key: "k", value: "v", lease: 7)))
         try world.run()
+
         #expect(leases(at: leader) == 0)
         guard case .refused = world.outcome(write, at: leader) else {
             Issue.record("the write has used an expired lease")

@@ -9,6 +9,7 @@ import Testing
         let leader = try world.elect()
         for _ in 0..<20 { _ = world.put(leader) }
         try world.settle()
+
         let follower = world.nodes.first { $0 !== leader }!
         let replica = follower.core!.replica
         let snapshot = SnapshotMetadata(
@@ -18,12 +19,15 @@ import Testing
         var message = Message(
             type: .snapshot, to: follower.id, from: leader.id, term: replica.term, snapshot: snapshot)
         message.echo = follower.options.replica.nonce
+
         replica.handle(.message(message))
         replica.collect(into: &actions)
         #expect(replica.commit > LogIndex(20))
+
         var answers = actions.messages
         for case .append(let batch) in actions.logItems { answers += batch.messagesAfterAppend }
-        #expect(answers.allSatisfy { !$0.reject && $0.to == leader.id })
+        #expect(answers.allSatisfy { !$0.reject })
+        #expect(answers.allSatisfy { $0.to == leader.id })
         #expect(answers.allSatisfy { $0.type == .heartbeatResponse || $0.index == replica.commit })
         return answers
     }

@@ -3,6 +3,7 @@ import MartletPrimitives
 import MartletStateMachine
 import Testing
 
+/// Tests the next step of a starting member, for all combinations of findings and for single cases.
 @Suite struct StartPlanTests {
     private static func cluster(_ count: UInt64, id: UInt64 = 0xc1, served: Bool = true) -> Membership {
         let members = (1...count).map {
@@ -58,12 +59,15 @@ import Testing
         let lives: [StartFacts.PreviousRun] = [
             .none, .storeDiffers, .logLost("log"), met, .superseded, .nobodyHasData,
         ]
-        let (founders, alone, pair) = (cluster(3, served: false), cluster(1), cluster(2))
+        let founders = cluster(3, served: false)
+        let alone = cluster(1)
+        let pair = cluster(2)
         let named = StartFacts.Responses([founders, cluster(3)])
         let other = StartFacts.Responses([cluster(3, id: 2)])
         func markers(_ values: [StartMarker]) -> [Change] {
             [{ _ in }] + values.map { marker in { $0.disk?.markers.insert(marker) } }
         }
+
         return [
             stores.map { store in { $0.disk?.store = store } },
             logs.map { log in { $0.disk?.log = log } },
@@ -95,15 +99,18 @@ import Testing
 
     /// Returns whether the step keeps the promises of the start.
     private static func isSafe(_ step: StartStep, _ facts: StartFacts, _ disk: StartFacts.Disk) -> Bool {
-        let (flags, peers) = (facts.flags, facts.peers)
+        let flags = facts.flags
+        let peers = facts.peers
         if disk.store == .unusable("store") || disk.log == .unusable("log") {
             return if case .refuse = step { true } else { false }
         }
+
         let knowsOfLoss = disk.markers.contains(.recovering) || disk.markers.contains(.lossAccepted)
         let isKnown = (peers.named.clusters + (peers.callers?.clusters ?? [])).contains(where: \.hasServed)
         let isWhole = disk.store == .sound && [.sound, .untouched, .waiting].contains(disk.log)
         let mayRepair = flags.repairs && disk.allowsRepair && flags.force != .given
         let hasOthers = facts.known?.others.isEmpty == false
+
         switch step {
         case .found(let proposed):
             return disk.store == .empty && [.missing, .untouched].contains(disk.log) && !knowsOfLoss && !isKnown
@@ -120,7 +127,7 @@ import Testing
                 && (!disk.markers.contains(.forced) || !disk.mayOthersHaveStarted && !knowsOfLoss)
         case .fetchStore: return mayRepair && hasOthers && disk.log != .lost("log") && disk.log != .missing
         case .replaceLog: return mayRepair && hasOthers && disk.store == .sound && !isWhole
-        // Only a store that has never had a leader is set aside although it is sound.
+        // Only a store that has never had a leader is moved aside although it is sound.
         case .moveAside: return isWhole ? flags.repairs && disk.log == .untouched && facts.origin != nil : mayRepair
         case .beginRecovery:
             let hasTwin = hasOthers && peers.ownAddress == .answered
@@ -144,7 +151,10 @@ import Testing
     func allCombinations() {
         let dimensions = Self.dimensions
         var unsafe: [String] = []
-        var (count, founded, served) = (0, 0, 0)
+        var count = 0
+        var founded = 0
+        var served = 0
+
         func visit(_ facts: StartFacts, _ depth: Int) {
             guard depth == dimensions.count else {
                 for change in dimensions[depth] {
@@ -154,15 +164,19 @@ import Testing
                 }
                 return
             }
+
             let step = StartPlan.next(facts)
             count += 1
             if case .found = step { founded += 1 }
             if case .serve = step { served += 1 }
             if !Self.isSafe(step, facts, facts.disk!), unsafe.count < 3 { unsafe.append("\(step): \(facts)") }
         }
+
         visit(Self.facts { _, _ in }, 0)
         #expect(unsafe == [])
-        #expect(count > 1_000_000 && founded > 0 && served > 0)
+        #expect(count > 1_000_000)
+        #expect(founded > 0)
+        #expect(served > 0)
     }
 
     // MARK: Single rows
@@ -171,10 +185,13 @@ import Testing
         var facts = StartFacts()
         facts.previousRun = .snapshotReceived
         #expect(StartPlan.next(facts) == .settleLayout)
+
         facts.layout = .etcd
         #expect(StartPlan.next(facts) == .convert)
+
         facts.layout = .ours
         #expect(StartPlan.next(facts) == .installSnapshot)
+
         facts.previousRun = .handled
         #expect(StartPlan.next(facts) == .look)
     }
@@ -231,13 +248,16 @@ import Testing
     }
 
     @Test func aSoleFounderListensUnlessNobodyCanCall() {
-        let (alone, grown) = (Self.cluster(1), Self.cluster(3))
+        let alone = Self.cluster(1)
+        let grown = Self.cluster(3)
         #expect(Self.step { facts, _ in facts.peers.proposed = alone } == .ask(.callers))
+
         let unreachable = Self.step { facts, _ in
             facts.peers.proposed = alone
             facts.flags.expectsCallers = false
         }
         #expect(unreachable == .found(alone))
+
         let called = Self.step { facts, _ in
             facts.peers.proposed = alone
             facts.peers.callers = .init([grown])
@@ -248,24 +268,31 @@ import Testing
     @Test func aTokenIsRefusedOnAnotherMembersOrHistorysDisk() {
         func cause(name: String, bootstrap: UInt64) -> StartRefusal.Cause? {
             Self.cause { facts, disk in
-                (disk.store, disk.log, disk.stored) = (.sound, .sound, Self.cluster(1))
-                (facts.flags.name, facts.flags.tokenBootstrap) = (name, bootstrap)
+                disk.store = .sound
+                disk.log = .sound
+                disk.stored = Self.cluster(1)
+                facts.flags.name = name
+                facts.flags.tokenBootstrap = bootstrap
             }
         }
+
         #expect(cause(name: "m2", bootstrap: 7) == .joinOnDisk(of: "m1"))
         #expect(cause(name: "m1", bootstrap: 8) == .tokenOfOtherHistory)
-        #expect(cause(name: "m1", bootstrap: 7) == nil && cause(name: "m1", bootstrap: 0) == nil)
+        #expect(cause(name: "m1", bootstrap: 7) == nil)
+        #expect(cause(name: "m1", bootstrap: 0) == nil)
     }
 
     @Test func onlyAMemberThatBeganEmptyIsDisplaced() {
         func step(bootstrappedAt: [String]) -> StartStep {
             Self.step { facts, disk in
-                (disk.store, disk.log, disk.stored, disk.bootstrappedAt) = (
-                    .sound, .sound, Self.cluster(1), bootstrappedAt
-                )
+                disk.store = .sound
+                disk.log = .sound
+                disk.stored = Self.cluster(1)
+                disk.bootstrappedAt = bootstrappedAt
                 facts.previousRun = .met(Self.cluster(3))
             }
         }
+
         #expect(step(bootstrappedAt: ["p1"]) == .giveWay(.displaced))
         #expect(step(bootstrappedAt: []) == .serve)
     }
@@ -275,10 +302,15 @@ import Testing
             -> StartStep
         {
             Self.step { facts, disk in
-                (disk.store, disk.log, disk.stored, disk.markers) = (.sound, .sound, Self.cluster(1), markers)
-                (facts.previousRun, facts.flags.force) = (life, force)
+                disk.store = .sound
+                disk.log = .sound
+                disk.stored = Self.cluster(1)
+                disk.markers = markers
+                facts.previousRun = life
+                facts.flags.force = force
             }
         }
+
         let refusal = StartRefusal(.outgrown(isForceLeftOn: false), member: Self.cluster(1).own)
         #expect(step(.outgrown, [], .absent) == .giveWay(.outgrown))
         #expect(step(.none, [.outgrown], .absent) == .refuse(refusal))
@@ -289,9 +321,13 @@ import Testing
     @Test func aFounderWithoutALeaderBelievesAPartnerThatHasNone() {
         let partner = Self.cluster(2, id: 2)
         let step = Self.step { facts, disk in
-            (disk.store, disk.log, disk.bootstrappedAt) = (.sound, .untouched, ["p1"])
-            (disk.stored, facts.previousRun) = (Self.cluster(2, served: false), .met(partner))
+            disk.store = .sound
+            disk.log = .untouched
+            disk.bootstrappedAt = ["p1"]
+            disk.stored = Self.cluster(2, served: false)
+            facts.previousRun = .met(partner)
         }
+
         #expect(step == .moveAside(partner, reason: "cluster 2 knows this member from before"))
     }
 
@@ -300,9 +336,11 @@ import Testing
         var empty = Self.cluster(3)
         empty.hasData = false
         let step = Self.step { facts, _ in
-            (facts.peers.proposed, facts.peers.named) = (founders, .init([empty]))
+            facts.peers.proposed = founders
+            facts.peers.named = .init([empty])
         }
         #expect(step == .found(founders))
+
         #expect(empty.isWithoutData([empty, empty], successor: nil))
         #expect(empty.isWithoutData([empty, founders], successor: 2))
         #expect(!empty.isWithoutData([empty, founders], successor: nil))
@@ -312,11 +350,12 @@ import Testing
     @Test func aJoinerWhosePeersAreGoneListensForCallers() {
         func step(callers: StartFacts.Responses?) -> StartStep {
             Self.step { facts, _ in
-                (facts.flags.joins, facts.peers.proposed, facts.peers.callers) = (
-                    true, Self.cluster(2), callers
-                )
+                facts.flags.joins = true
+                facts.peers.proposed = Self.cluster(2)
+                facts.peers.callers = callers
             }
         }
+
         #expect(step(callers: nil) == .ask(.callers))
         #expect(step(callers: .init([Self.cluster(3)])) == .join(Self.cluster(3), recovers: true))
         #expect(step(callers: .init()) == .refuse(StartRefusal(.nobodyResponds(""), member: nil)))
@@ -324,14 +363,17 @@ import Testing
 
     @Test func anUnreadableNoteFoundsNoCluster() {
         let cause = Self.cause { facts, disk in
-            (facts.peers.proposed, disk.hasUnreadableNote) = (Self.cluster(3, served: false), true)
+            facts.peers.proposed = Self.cluster(3, served: false)
+            disk.hasUnreadableNote = true
         }
         #expect(cause == .clusterUnknown)
     }
 
     @Test func aMemberThatIsLeftAloneWaitsForNoRepair() {
         let cause = Self.cause { _, disk in
-            (disk.store, disk.log, disk.noted) = (.lost("flipped"), .sound, Self.cluster(1))
+            disk.store = .lost("flipped")
+            disk.log = .sound
+            disk.noted = Self.cluster(1)
         }
         #expect(cause == .loss("flipped", .alone))
     }
@@ -340,6 +382,7 @@ import Testing
         var remedies = Remedies(dataDirectory: "/data")
         remedies.backupLocation = "/backups"
         #expect(remedies.text(.restore).contains("restore /backups --data-dir /data --replace`"))
+
         remedies.encryptsBackups = true
         #expect(remedies.text(.restore).contains("restore /backups --identity FILE --data-dir /data --replace`"))
     }
@@ -349,7 +392,9 @@ import Testing
         remedies.hasOwnAuthority = true
         remedies.isSetUp = true
         let text = remedies.text(.restoreOrRebuild) + remedies.text(.addMember)
-        #expect(text.contains("`martletctl restore`") && text.contains("invite --replace") && !text.contains("--join"))
+        #expect(text.contains("`martletctl restore`"))
+        #expect(text.contains("invite --replace"))
+        #expect(!text.contains("--join"))
     }
 
     @Test("No remedy names a command that the kind of cluster refuses", arguments: [false, true])
@@ -364,6 +409,7 @@ import Testing
             .putFileBack(own),
             .followDescendant(isForceLeftOn: false),
         ]
+
         let refused = hasOwnAuthority ? ["member add", "--initial-cluster"] : ["member replace", "--join"]
         for repairs in [false, true] {
             remedies.repairs = repairs

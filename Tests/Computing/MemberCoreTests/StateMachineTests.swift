@@ -32,7 +32,7 @@ private final class Machine {
             payload: MemberChange(requestID: 9, change).encoded(), now: 0)
     }
 
-    /// Applies an operation without reading the rows of its answer.
+    /// Applies an operation without reading the rows of its response.
     func start(_ operation: Operation) throws -> ApplyOutcome {
         index += 1
         return try stateMachine.apply(
@@ -65,12 +65,13 @@ private final class Machine {
     }
 }
 
+/// Tests the effect of each request on the state machine, and the exact bytes of its response.
 @Suite struct StateMachineTests {
     private func put(_ key: Bytes, _ value: Bytes = "v", lease: Int64 = 0) -> Operation {
         .put(PutOperation(key: key, value: value, lease: lease))
     }
 
-    /// The header of an answer at `revision`, for cluster c1, member a1 and term 3.
+    /// The header of a response at `revision`, for cluster c1, member a1 and term 3.
     private func header(_ revision: UInt8) -> [UInt8] { [8, 0xc1, 1, 16, 0xa1, 1, 24, revision, 32, 3] }
 
     private func answer(_ revision: UInt8, _ rest: [UInt8] = []) -> [UInt8] { [10, 10] + header(revision) + rest }
@@ -79,21 +80,26 @@ private final class Machine {
     func bytes() throws {
         let machine = try Machine()
         #expect(try machine.respond(put("a", "1")) == answer(2))
+
         // The previous record: key a, created 2, modified 2, version 1, value 1.
         let first: [UInt8] = [10, 1, 97, 16, 2, 24, 2, 32, 1, 42, 1, 49]
         let again = PutOperation(key: "a", value: "2", wantsPrevious: true)
         #expect(try machine.respond(.put(again)) == answer(3, [18, 12] + first))
         let absent = PutOperation(key: "b", value: "2", wantsPrevious: true)
         #expect(try machine.respond(.put(absent)) == answer(4))
+
         let second: [UInt8] = [10, 1, 97, 16, 2, 24, 3, 32, 2, 42, 1, 50]
         let delete = DeleteOperation(key: "a", end: "b", wantsPrevious: true)
         #expect(try machine.respond(.delete(delete)) == answer(5, [16, 1, 26, 12] + second))
+
         // There is nothing to delete, so the revision stays the same.
         #expect(try machine.respond(.delete(delete)) == answer(5))
+
         #expect(try machine.respond(.grant(id: 7, ttlSeconds: 60)) == answer(5, [16, 7, 24, 60]))
         #expect(try machine.respond(.grant(id: 8, ttlSeconds: 1)) == answer(5, [16, 8, 24, 2]))
         #expect(try machine.respond(.revoke(8)) == answer(5))
         #expect(try machine.respond(.compact(3)) == answer(5))
+
         #expect(try machine.respond(.alarm(action: 1, member: 5, kind: 1)) == answer(5, [18, 4, 8, 5, 16, 1]))
         #expect(try machine.respond(.alarm(action: 0, member: 0, kind: 2)) == answer(5))
         #expect(try machine.respond(.alarm(action: 0, member: 0, kind: 0)) == answer(5, [18, 4, 8, 5, 16, 1]))
@@ -106,6 +112,7 @@ private final class Machine {
     func innerHeaders() throws {
         let machine = try Machine()
         try machine.respond(put("a", "1"))
+
         let nested = TxnOperation(success: [.delete(DeleteOperation(key: "a"))])
         let txn = TxnOperation(success: [
             .range(RangeOperation(key: "a", countOnly: true)), .put(PutOperation(key: "b", value: "2")),
@@ -119,6 +126,7 @@ private final class Machine {
             + [26, 16, 34, 14, 10, 0, 16, 1, 26, 8, 26, 6, 10, 2, 24, 3, 16, 1]
             + [26, 6, 10, 4, 10, 2, 24, 3]
         #expect(try machine.respond(.txn(txn)) == expected)
+
         // This transaction writes nothing, and its compare fails.
         let compare = CompareOperation(target: 0, result: 0, key: "b", number: 9)
         let reading = TxnOperation(
@@ -131,7 +139,8 @@ private final class Machine {
     func deferred() throws {
         var options = StoreOptions()
         options.tailBytesMax = 0
-        let (late, prompt) = (try Machine(options: options), try Machine())
+        let late = try Machine(options: options)
+        let prompt = try Machine()
         let everything = BranchOperation.range(RangeOperation(key: "a", end: Bytes([0])))
         let txn = Operation.txn(
             TxnOperation(success: [
@@ -139,13 +148,15 @@ private final class Machine {
                 .delete(DeleteOperation(key: "b", end: "z", wantsPrevious: true)), everything,
                 .txn(TxnOperation(success: [.put(PutOperation(key: "c", value: "3")), everything])),
             ]))
+
         for machine in [late, prompt] {
             for key in ["a", "b", "d"] as [Bytes] { try machine.respond(put(key, "1")) }
         }
         let expected = try prompt.respond(txn)
         let outcome = try late.start(txn)
         guard case .deferred = outcome else { throw Mismatch("the rows were read at once: \(outcome)") }
-        // All records in the answer are replaced and compacted as far as possible.
+
+        // All records in the response are replaced and compacted as far as possible.
         for key in ["a", "b", "c", "d"] as [Bytes] { try late.respond(put(key, "9")) }
         try late.respond(.compact(late.store.currentRevision))
         let writer = BackendWriter(store: late.store, backend: late.backend)
@@ -156,6 +167,7 @@ private final class Machine {
         }
         try sweep()
         #expect(late.store.numbers().versions > 4)
+
         guard case .response(let bytes) = try late.complete(outcome) else { throw Mismatch("no answer") }
         #expect(bytes.array == expected)
     }
@@ -167,6 +179,7 @@ private final class Machine {
         try machine.respond(put("a", "1", lease: 1))
         try machine.respond(put("a", "2", lease: 1))
         try machine.respond(.compact(2))
+
         let good = BranchOperation.put(PutOperation(key: "b", value: "3"))
         let lease = PutOperation(key: "b", lease: 4, ignoresValue: true)
         let key = PutOperation(key: "b", ignoresValue: true)
@@ -187,11 +200,13 @@ private final class Machine {
             (.garbage(6, [0x12, 9]), .malformed), (.garbage(10, [0x80]), .malformed),
             (.garbage(1500, []), .malformed), (.garbage(3, []), .malformed),
         ]
+
         for (operation, error) in cases {
             let before = machine.state
             #expect(try machine.refuse(operation) == error, "\(operation)")
             #expect(machine.state == before, "\(operation)")
         }
+
         // The other branch of the transaction is not checked.
         #expect(try machine.refuse(.txn(TxnOperation(success: [good], failure: [.put(lease), .range(future)]))) == nil)
     }
@@ -202,9 +217,11 @@ private final class Machine {
         try world.open()
         world.propose(.attributes(member: World.memberID, name: "m1", clientURLs: ["http://c:1"]))
         try world.settle()
+
         // The ID is right and the name is new, but the end of the message is damaged.
         world.propose(.garbage(1301, [8, 0xa1, 1, 18, 4, 10, 1, 120, 0x12]))
         try world.settle()
+
         world.die(losesPower: true)
         try world.open()
         try world.settle()
@@ -220,6 +237,7 @@ private final class Machine {
         try machine.respond(.alarm(action: 1, member: 6, kind: 1))
         let growing = BranchOperation.put(PutOperation(key: "c", lease: 4))
         let shrinking = BranchOperation.delete(DeleteOperation(key: "b"))
+
         let before = machine.state
         #expect(try machine.refuse(put("c", lease: 4)) == .noSpace)
         #expect(try machine.refuse(.grant(id: 0, ttlSeconds: 60)) == .noSpace)
@@ -227,14 +245,17 @@ private final class Machine {
         let nested = TxnOperation(success: [shrinking, .txn(TxnOperation(success: [growing]))])
         #expect(try machine.refuse(.txn(nested)) == .noSpace)
         #expect(machine.state == before)
+
         #expect(try machine.refuse(.txn(TxnOperation(success: [shrinking], failure: [growing]))) == nil)
         #expect(try machine.refuse(.compact(2)) == nil)
         #expect(try machine.refuse(.checkpoint([(1, 30)])) == nil)
         #expect(try machine.refuse(.revoke(1)) == nil)
         #expect(try machine.refuse(.delete(DeleteOperation(key: "a"))) == nil)
+
         // Writes are refused until the last alarm is cleared.
         try machine.respond(.alarm(action: 2, member: 5, kind: 1))
         #expect(try machine.refuse(put("c")) == .noSpace)
+
         try machine.respond(.alarm(action: 2, member: 6, kind: 1))
         #expect(try machine.refuse(put("c")) == nil)
     }
@@ -245,18 +266,23 @@ private final class Machine {
         try machine.respond(put("a", "1"))
         try machine.respond(.alarm(action: 1, member: 5, kind: 1))
         func elect(_ key: String, _ value: String) -> Operation {
-            .txn(
-                TxnOperation(success: [.put(PutOperation(key: Bytes(Array(key.utf8)), value: Bytes(Array(value.utf8))))]
-                ))
+            let put = PutOperation(key: Bytes(Array(key.utf8)), value: Bytes(Array(value.utf8)))
+            return .txn(TxnOperation(success: [.put(put)]))
         }
+
         for key in ["compact_rev_key", "/tenant/compact_rev_key"] {
             for value in ["0", "9223372036854775807"] { #expect(try machine.refuse(elect(key, value)) == nil) }
         }
+
         let long = String(repeating: "x", count: 300) + "compact_rev_key"
-        for (key, value) in [
+        let otherPuts = [
             ("compact_rev_key", "x"), ("compact_rev_key", "111111111111111111111"), ("compact_rev", "1"),
             ("compact_rev_key2", "1"), (long, "1"), ("y", "1"),
-        ] { #expect(try machine.refuse(elect(key, value)) == .noSpace, "\(key) \(value)") }
+        ]
+        for (key, value) in otherPuts {
+            #expect(try machine.refuse(elect(key, value)) == .noSpace, "\(key) \(value)")
+        }
+
         #expect(try machine.refuse(.compact(3)) == nil)
     }
 
@@ -266,8 +292,10 @@ private final class Machine {
         try machine.respond(.alarm(action: 1, member: 5, kind: 100))
         #expect(try machine.refuse(put("a", "1")) == nil)
         #expect(try machine.respond(.alarm(action: 0, member: 0, kind: 1)) == answer(2, [18, 4, 8, 5, 16, 1]))
+
         try machine.respond(.alarm(action: 1, member: 5, kind: 1))
         #expect(try machine.refuse(put("a", "1")) == .noSpace)
+
         // Disarming NOSPACE clears the alarm for all its reasons.
         try machine.respond(.alarm(action: 2, member: 5, kind: 1))
         #expect(machine.stateMachine.published.withLock { $0.alarms } == [])
@@ -276,7 +304,8 @@ private final class Machine {
 
     @Test("CORRUPT hides results at the member that it names, and does not change the applied state")
     func corrupt() throws {
-        let (named, other) = (try Machine(), try Machine(memberID: 0xa2))
+        let named = try Machine()
+        let other = try Machine(memberID: 0xa2)
         for machine in [named, other] {
             for id in [0xa1, 0xa2, 0xa3] as [UInt64] {
                 try machine.change(
@@ -284,10 +313,12 @@ private final class Machine {
             }
             try machine.respond(.grant(id: 1, ttlSeconds: 60))
         }
+
         let requests: [Operation] = [
             put("a"), .txn(TxnOperation()), .delete(DeleteOperation(key: "a")), .compact(1), .revoke(9),
             .grant(id: 1, ttlSeconds: 5), .garbage(4, [0x80]),
         ]
+
         // The alarm names a member, all members, or a missing member. An alarm for a missing member applies to all
         // members.
         for (member, namesOther) in [(0xa1, false), (0, true), (5, true)] as [(UInt64, Bool)] {
@@ -297,10 +328,11 @@ private final class Machine {
                 let error = try other.refuse(request)
                 #expect((error == .timeout) == namesOther, "\(request)")
             }
+
             for (machine, isRefused) in [(named, true), (other, namesOther)] {
                 // The event loops refuse reads by this view.
                 #expect(AppliedView(machine.stateMachine).isCorrupt == isRefused)
-                // Requests that do not concern the store get their answer.
+                // Requests that do not concern the store get their response.
                 try machine.respond(.alarm(action: 0, member: 0, kind: 0))
                 try machine.respond(.attributes(member: 0xa1, name: "b", clientURLs: []))
                 try machine.respond(.alarm(action: 2, member: member, kind: 2))
@@ -308,6 +340,7 @@ private final class Machine {
             #expect(named.state == other.state)
         }
         #expect(try named.refuse(put("a")) == nil)
+
         // Removing a member clears its alarms.
         try other.respond(.alarm(action: 1, member: 0xa3, kind: 2))
         try other.respond(.alarm(action: 1, member: 0xa3, kind: 1))
@@ -315,6 +348,7 @@ private final class Machine {
         #expect(other.stateMachine.published.withLock { $0.alarms } == [])
         #expect(other.store.metaEntries(prefix: MetaKeys.alarmPrefix).isEmpty)
         #expect(try other.refuse(put("a")) == nil)
+
         // An alarm that is applied after its member's removal is dropped too, because no member would ever clear it.
         try other.respond(.alarm(action: 1, member: 0xa3, kind: 1))
         #expect(try other.refuse(put("a")) == nil)
@@ -326,6 +360,7 @@ private final class Machine {
         try machine.respond(.grant(id: 1, ttlSeconds: 60))
         try machine.respond(.grant(id: 2, ttlSeconds: 60))
         for key in ["e", "a", "c", "b", "d", "f"] as [Bytes] { try machine.respond(put(key, lease: 1)) }
+
         // b moves to another lease, c is detached, d keeps its lease, e is put again, and f is deleted.
         try machine.respond(put("b", lease: 2))
         try machine.respond(put("c"))
@@ -334,6 +369,7 @@ private final class Machine {
         try machine.respond(.delete(DeleteOperation(key: "f")))
         #expect(machine.lessor.keys(of: LeaseID(1)) == ["a", "d", "e"])
         #expect(machine.lessor.keys(of: LeaseID(2)) == ["b"])
+
         let revision = machine.store.currentRevision
         try machine.respond(.revoke(1))
         #expect(machine.store.currentRevision == revision + 1)
@@ -341,9 +377,11 @@ private final class Machine {
             machine.store.tailEvents(after: revision, through: revision + 1, maxBytes: 1 << 20)?.first)
         #expect(events.events.map { $0.withKey { Bytes(copying: $0) } } == ["a", "d", "e"])
         #expect(events.events.map { $0.isDelete } == [true, true, true])
+
         // A new lease with the ID of a revoked one does not have the old keys.
         try machine.respond(.grant(id: 1, ttlSeconds: 60))
         #expect(machine.lessor.keys(of: LeaseID(1)).isEmpty)
+
         try machine.respond(.revoke(2))
         let rows = try World.rows(machine.store, at: 0)
         let left = ModelRecord(create: 4, mod: 9, version: 2, value: "v", lease: 0).encoded("c")
@@ -355,13 +393,16 @@ private final class Machine {
         let machine = try Machine()
         try machine.respond(.grant(id: 1, ttlSeconds: 60))
         try machine.respond(put("a", "one", lease: 1))
+
         try machine.respond(.put(PutOperation(key: "a", value: "two", ignoresLease: true)))
         try machine.respond(.put(PutOperation(key: "a", ignoresValue: true, ignoresLease: true)))
         let kept = ModelRecord(create: 2, mod: 4, version: 3, value: "two", lease: 1).encoded("a")
         #expect(try World.rows(machine.store, at: 0) == [18, UInt8(kept.count)] + kept.array)
+
         // Without ignore_lease a put detaches the key from its lease.
         try machine.respond(.put(PutOperation(key: "a", ignoresValue: true)))
         #expect(machine.lessor.keys(of: LeaseID(1)).isEmpty)
+
         // Within a transaction, ignore_value and ignore_lease see the results of earlier operations.
         let txn = TxnOperation(success: [
             .put(PutOperation(key: "a", value: "three", lease: 1)),
@@ -378,13 +419,16 @@ private final class Machine {
         options.tailBytesMax = 0
         let machine = try Machine(options: options)
         let writer = BackendWriter(store: machine.store, backend: machine.backend)
+
         try machine.respond(put("a", "1"))
         while try writer.persist() != nil {}
         #expect(machine.backend.corrupt(Revision(main: 2), byte: 3))
+
         #expect(throws: StoreError.self) {
             try machine.apply(.put(PutOperation(key: "a", value: "2", ignoresLease: true)))
         }
-        // The backend may have another turn before the process ends.
+
+        // The backend may have another turn before the process exits.
         #expect(try writer.persist() == nil)
         #expect(machine.store.appliedIndex == LogIndex(1))
     }

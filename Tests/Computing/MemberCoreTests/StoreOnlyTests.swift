@@ -34,6 +34,7 @@ import Testing
             let write = world.put(leader)
             try world.run()
             try #require(world.outcome(write, at: leader) != nil)
+
             world.crash(leader)
             world.isolate(other, false)
             // The server's timeout and a few ticks, and not the longer one of the store-only member.
@@ -48,15 +49,18 @@ import Testing
         world.isolate(other)
         world.put(leader)
         try world.run()
+
         world.crash(leader)
         world.isolate(other, false)
         try world.wait("it leads") { world.leader === world.node(3) }
+
         other.driver?.isLogStalled = true
         try world.wait("it hands over") { world.leader == nil }
         for _ in 0..<80 {
             try world.tick()
             try #require(world.node(3).core?.replica.role == .follower)
         }
+
         other.driver?.isLogStalled = false
         try world.wait(ticksMax: 5, "the server leads") { world.leader === other }
     }
@@ -66,6 +70,7 @@ import Testing
         world.isolate(other)
         world.put(leader)
         try world.run()
+
         world.isolate(other, false)
         leader.driver?.isStopping = true
         try world.wait("another leader") { world.leader !== leader && world.leader != nil }
@@ -75,23 +80,28 @@ import Testing
     @Test func aLeaderThatHangsDoesNotGiveWayToIt() throws {
         let (world, leader, other) = try settled(2)
         let term = leader.core?.replica.term
+
         for node in [leader, other] { node.driver?.isApplyStalled = true }
         for _ in 0..<20 {
             world.put(leader)
             leader.driver?.deliver(.peerApplied(MemberID(3), through: world.node(3).store?.appliedIndex ?? .zero))
             try world.tick(10)
         }
-        #expect(world.leader === leader && leader.core?.replica.term == term)
+
+        #expect(world.leader === leader)
+        #expect(leader.core?.replica.term == term)
     }
 
     @Test func theRoleIsStoredAndListed() throws {
         var member = ClusterWorld.member(3)
         let server = MemberCodec.encode(member)
         #expect(MemberRoles.encode([member]).isEmpty)
+
         member.role = .storeOnlyContainer
         #expect(try MemberCodec.decode(MemberCodec.encode(member)) == member)
         #expect(try MemberCodec.decode(server).role == .server)
         #expect(MemberRoles.decode(MemberRoles.encode([ClusterWorld.member(1), member])) == [member.id: member.role])
+
         // After `--force-new-cluster`, it must do a server's work.
         #expect(MemberTable(members: [member]).storeOnly.isEmpty)
         #expect(MemberTable(members: [ClusterWorld.member(1), member]).storeOnly == [member.id])

@@ -48,6 +48,7 @@ struct Workload {
         var put = PutOperation(key: key(), value: value())
         if random.chance(oneIn: 3) { put.lease = lease() }
         put.wantsPrevious = random.chance(oneIn: 3)
+
         if mayIgnore, random.chance(oneIn: 8) {
             put.ignoresValue = true
             put.value = Bytes()
@@ -128,6 +129,7 @@ struct Workload {
 
     private mutating func alarm() -> Operation {
         guard raisesAlarms else { return .alarm(action: 0, member: 0, kind: 0) }
+
         let member = random.chance(oneIn: 2) ? memberID : 5
         switch random.next(in: 0..<8) {
         case 0: return .alarm(action: 1, member: member, kind: 1)

@@ -21,7 +21,7 @@ func demand(_ condition: Bool, _ message: @autoclosure () -> String) throws(Mism
 }
 
 /// One member with its disk, over many restarts, and the model of its state. Every applied entry must stay at the same
-/// index with the same answer.
+/// index with the same response.
 final class World {
     static let memberID: UInt64 = 0xa1
     static let clusterID: UInt64 = 0xc1
@@ -38,9 +38,9 @@ final class World {
     private var nextID: UInt64 = 0
     private var operations: [Bytes: Operation] = [:]
     private var droppedIDs: Set<UInt64> = []
-    /// The payload of each entry, by log index from 0. A founding member has applied entry 1, which is not in its log.
+    /// The payload of each entry, by log index from 0. An initial member has applied entry 1, which is not in its log.
     private(set) var payloads: [Bytes] = [Bytes(), Bytes()]
-    /// The answer to each entry, by log index.
+    /// The response to each entry, by log index.
     private var answers: [String] = ["", ""]
     /// The state after each entry, by log index.
     private(set) var states: [ReferenceModel]
@@ -54,6 +54,7 @@ final class World {
         random = PRNG(seed: seed)
         fileSystem = MemoryFileSystem(seed: random.next(), capacityBytes: capacityBytes)
         workload = Workload(random: PRNG(seed: random.next()), memberID: Self.memberID)
+
         let own = ClusterMember(id: MemberID(Self.memberID), name: "m0", peerURLs: ["http://p:1"])
         options = MemberOptions(dataDirectory: "data")
         flags = MemberFlags(memberID: own.id, cluster: .new(clusterID: Self.clusterID, members: [own]))
@@ -64,6 +65,7 @@ final class World {
         options.store.largeDeletionKeysMin = 3
         options.leases.detachedKeysMax = 2
         options.store.markBytesMin = [0, 500, 64 << 10][random.next(in: 0..<3)]
+
         let founded = ReferenceModel(
             memberName: "m0", memberURLs: [], clusterID: Self.clusterID, memberID: Self.memberID,
             ttlSecondsMin: options.leases.ttlSecondsMin)
@@ -73,7 +75,7 @@ final class World {
     /// The newest state that the member ever had.
     var model: ReferenceModel { states[states.count - 1] }
 
-    // MARK: Starts and ends
+    // MARK: Starts and stops
 
     /// Starts the process, and compares the store with the model at its applied index.
     func open(campaigns: Bool = true) throws {
@@ -81,11 +83,12 @@ final class World {
         let core = try MemberParts.open(options, flags, fileSystem: fileSystem, backend: backend, random: &random)
         let driver = MemberDriver(core: core, now: now, begins: campaigns)
         self.driver = driver
+
         try checkState()
         if campaigns { try driver.campaign() }
     }
 
-    /// Ends the process. With `losesPower` the machine loses power, too.
+    /// Stops the process. With `losesPower` the machine loses power, too.
     func die(losesPower: Bool) {
         driver = nil
         reads = [:]
@@ -143,14 +146,16 @@ final class World {
             try driver.campaign()
             try drain()
         }
+
         let applied = driver.core.store.appliedIndex.rawValue
         try demand(applied == UInt64(states.count - 1), "applied \(applied) of \(states.count - 1) entries")
         try checkState()
     }
 
-    /// Handles the member's output: applied entries, answers and refusals.
+    /// Handles the member's output: applied entries, responses and refusals.
     func absorb() throws {
         guard let driver else { return }
+
         let output = driver.takeOutput()
         for proposal in output.internalProposals {
             guard let operation = Operation(internal: proposal.payload) else {
@@ -158,8 +163,10 @@ final class World {
             }
             operations[proposal.payload] = operation
         }
+
         for (id, _) in output.dropped { droppedIDs.insert(id) }
         for applied in output.applied { try absorb(applied.entry, applied.result) }
+
         let revision = driver.core.store.currentRevision
         for context in output.readable {
             guard let least = reads.removeValue(forKey: context) else {
@@ -181,6 +188,7 @@ final class World {
             try demand(answer == answers[index], "entry \(index) answered \(answer), before \(answers[index])")
             return
         }
+
         try demand(index == payloads.count, "entry \(index) after \(payloads.count - 1)")
         var model = self.model
         if entry.payload.isEmpty {
@@ -194,6 +202,7 @@ final class World {
             let expected = Self.describe(model.apply(operation, term: entry.term))
             try demand(answer == expected, "\(operation)\n answered \(answer)\n expected \(expected)")
         }
+
         payloads.append(entry.payload)
         answers.append(answer)
         states.append(model)
@@ -214,11 +223,13 @@ final class World {
     /// Compares the whole state of the member with the model at its applied index.
     func checkState() throws {
         guard let core = driver?.core else { return }
+
         let index = Int(core.store.appliedIndex.rawValue)
         try demand(index < states.count, "applied \(index), but only \(states.count - 1) entries were ever applied")
         let expected = states[index]
         try demand(core.store.currentRevision == expected.revision, "revision \(core.store.currentRevision)")
         try demand(core.store.compactRevision == expected.compacted, "compacted \(core.store.compactRevision)")
+
         for revision in Set([expected.revision, max(1, expected.compacted)]).sorted() {
             let rows = try Self.rows(core.store, at: revision)
             let known = expected.keys(Bytes([0]), Bytes([0]), at: revision)
@@ -226,10 +237,12 @@ final class World {
             for key in known { proto.message(2, expected.live(key, at: revision)!.encoded(key).array) }
             try demand(rows == proto.bytes, "the keys at revision \(revision), entry \(index)")
         }
+
         if let hash = hashes[index] {
             try demand(hash == core.store.stateHash, "the state's hash at entry \(index)")
         }
         hashes[index] = core.store.stateHash
+
         try checkLeases(core, expected)
         let published = core.stateMachine.published.withLock { $0 }
         try demand(Set(published.alarms) == expected.alarms, "alarms \(published.alarms)")

@@ -78,7 +78,7 @@ import Testing
         #expect(cluster[1].raft.progress[2].progress.match == LogIndex(7))
     }
 
-    /// The image is installed by a restart, also if the log has its last entry.
+    /// The image is installed by a restart, even if the log has its last entry.
     @Test(arguments: [2, 9] as [UInt64]) func theOfferOfASnapshotOnlyShowsTheLeader(_ index: UInt64) throws {
         let node = TestCluster(voters: 3, logs: [[], [1, 1, 1]])[2]
         let state = ConfigurationState(voters: [MemberID(1), MemberID(2)])

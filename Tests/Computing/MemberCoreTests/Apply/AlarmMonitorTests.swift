@@ -12,6 +12,7 @@ import Testing
         #expect(watch.next(isActive: false, isShort: false, hasRoom: true, now: 0) == nil)
         #expect(watch.next(isActive: false, isShort: true, hasRoom: false, now: 7) == .raise)
         #expect(watch.next(isActive: false, isShort: true, hasRoom: false, now: 8) == nil)
+
         let raised = Self.second
         #expect(watch.next(isActive: true, isShort: true, hasRoom: false, now: raised) == nil)
         #expect(watch.next(isActive: true, isShort: false, hasRoom: true, now: raised + AlarmMonitor.hold - 1) == nil)
@@ -26,7 +27,9 @@ import Testing
         let asked = stride(from: 0, to: hour, by: 100_000_000).filter {
             watch.next(isActive: false, isShort: true, hasRoom: false, now: $0) != nil
         }
-        #expect(asked.count < 70 && asked[0] == 0 && asked[1] == AlarmMonitor.retry)
+        #expect(asked.count < 70)
+        #expect(Array(asked.prefix(2)) == [0, AlarmMonitor.retry])
+
         // A different action is proposed at once.
         #expect(watch.next(isActive: true, isShort: false, hasRoom: false, now: hour) == nil)
         #expect(watch.next(isActive: false, isShort: true, hasRoom: false, now: hour + 1) == .raise)
@@ -38,7 +41,9 @@ import Testing
         #expect(quota.isExceeded(liveBytes: 49_000, growth: 4_360))
         #expect(!quota.hasRoom(liveBytes: 49_000, refusedGrowth: 4_360))
         #expect(quota.hasRoom(liveBytes: 48_000, refusedGrowth: 4_360))
-        #expect(!quota.hasRoom(liveBytes: 52_000) && quota.hasRoom(liveBytes: 50_000))
+        #expect(!quota.hasRoom(liveBytes: 52_000))
+        #expect(quota.hasRoom(liveBytes: 50_000))
+
         // A write that can never fit does not block smaller ones.
         #expect(quota.hasRoom(liveBytes: 26_000, refusedGrowth: 1 << 20))
         #expect(!quota.hasRoom(liveBytes: 27_000, refusedGrowth: 1 << 20))

@@ -29,18 +29,24 @@ import Testing
         let compares = [3, 4].map { TxnOperation(compares: [CompareOperation(target: $0, result: 0, key: "a")]) }
         let nested = compares.map { TxnOperation(failure: [.txn($0)]) } + [TxnOperation(success: [.put(keeps)])]
         let puts: [Operation] = [.put(keeps), .put(PutOperation(key: "a", ignoresLease: true))]
+
         for operation in puts + (compares + nested).map(Operation.txn) {
             let entry = fixture.entry(operation)
-            #expect(entry.readsRecords && !entry.isBrief, "\(operation)")
+            #expect(entry.readsRecords, "\(operation)")
+            #expect(!entry.isBrief, "\(operation)")
         }
-        #expect(!fixture.put().readsRecords && !fixture.entry(.txn(TxnOperation(success: [put]))).readsRecords)
+
+        #expect(!fixture.put().readsRecords)
+        #expect(!fixture.entry(.txn(TxnOperation(success: [put]))).readsRecords)
     }
 
     @Test func whatGrowsWithTheStoreOrTheRequestIsNot() {
         #expect(!fixture.put(bytes: 1 << 20).isBrief)
         #expect(!fixture.entry(.delete(DeleteOperation(key: "a", end: "b"))).isBrief)
-        #expect(!fixture.entry(.revoke(1)).isBrief && !fixture.entry(.compact(1)).isBrief)
+        #expect(!fixture.entry(.revoke(1)).isBrief)
+        #expect(!fixture.entry(.compact(1)).isBrief)
         #expect(!fixture.entry(.garbage(6, [0xff])).isBrief)
+
         #expect(!isBrief(compareEnd: "b", [put]))
         #expect(!isBrief([put], else: .range(RangeOperation(key: "a", end: "b"))))
         #expect(!isBrief([.delete(DeleteOperation(key: "a", end: "b"))]))

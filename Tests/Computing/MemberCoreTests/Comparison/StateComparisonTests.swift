@@ -4,6 +4,7 @@ import MartletRaftCore
 import MartletStateMachine
 import Testing
 
+/// Tests how a member compares its state hashes with those of a peer.
 @Suite struct StateComparisonTests {
     private let fixture: TurnFixture
     private let other = MemberID(2)

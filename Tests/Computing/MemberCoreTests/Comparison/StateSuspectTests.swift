@@ -28,10 +28,16 @@ import Testing
             let all = [Self.a: marks(1, 2, 3), Self.b: marks(1, 2, 3), Self.c: own]
             return comparison.suspects(among: all, voters: all.keys.sorted(), corrupt: corrupt).map(\.member)
         }
-        #expect(accused([]) == [] && accused(marks(1)) == [])
+
+        #expect(accused([]) == [])
+        #expect(accused(marks(1)) == [])
+
         // A proposal of the alarm can be lost, so it is repeated until the alarm is on.
-        #expect(accused(marks(1, 9)) == [Self.c] && accused(marks(1, 9)) == [Self.c])
-        #expect(accused(marks(1, 9), corrupt: [Self.c]) == [] && accused(marks(1, 9)) == [])
+        #expect(accused(marks(1, 9)) == [Self.c])
+        #expect(accused(marks(1, 9)) == [Self.c])
+
+        #expect(accused(marks(1, 9), corrupt: [Self.c]) == [])
+        #expect(accused(marks(1, 9)) == [])
         #expect(accused(marks(1, 9, 8)) == [Self.c])
     }
 
@@ -41,8 +47,11 @@ import Testing
             let all = Dictionary(uniqueKeysWithValues: zip(voters, hashes.map { marks($0) }))
             return "\(StartComparison(of: Self.a, among: all, voters: voters))"
         }
-        #expect(result(7) == "agrees" && result(7, 7, 8) == "agrees")
-        #expect(result(7, 8).hasPrefix("undecided") && result(7, 8, 8).hasPrefix("differs"))
+
+        #expect(result(7) == "agrees")
+        #expect(result(7, 7, 8) == "agrees")
+        #expect(result(7, 8).hasPrefix("undecided"))
+        #expect(result(7, 8, 8).hasPrefix("differs"))
     }
 
     @Test func agreementBlamesNobody() {
@@ -54,14 +63,19 @@ import Testing
     @Test func minorityIsBlamed() {
         let all = [Self.a: marks(7, 9, 4), Self.b: marks(7, 8, 5), Self.c: marks(7, 8, 5)]
         #expect(blamed(all, voters: [Self.a, Self.b, Self.c]) == [Self.a])
+
         let suspect = StateSuspect.among(all, voters: [Self.a, Self.b, Self.c], waitsForAll: true).suspects[0]
-        #expect(suspect.first == LogIndex(512) && suspect.newest == LogIndex(768) && suspect.isProven)
+        #expect(suspect.first == LogIndex(512))
+        #expect(suspect.newest == LogIndex(768))
+        #expect(suspect.isProven)
     }
 
     @Test func nobodyIsBlamedBeforeAMajorityAgrees() {
         let two = [Self.a: marks(7), Self.b: marks(8)]
         let verdict = StateSuspect.among(two, voters: [Self.a, Self.b, Self.c], waitsForAll: true)
-        #expect(verdict.suspects == [] && !verdict.isDecided)
+        #expect(verdict.suspects == [])
+        #expect(!verdict.isDecided)
+
         // The result waits for the third member, but only for a limited time.
         #expect(blamed(two, voters: [Self.a, Self.b, Self.c], waitsForAll: false) == [Self.a, Self.b])
     }
@@ -70,8 +84,10 @@ import Testing
     @Test func bothOfTwoAreBlamed() {
         let verdict = StateSuspect.among(
             [Self.a: marks(7, 1), Self.b: marks(8, 2)], voters: [Self.a, Self.b], waitsForAll: true)
-        #expect(verdict.suspects.map(\.member) == [Self.a, Self.b] && verdict.isDecided)
-        #expect(verdict.suspects.allSatisfy { !$0.isProven && $0.first == LogIndex(256) })
+        #expect(verdict.suspects.map(\.member) == [Self.a, Self.b])
+        #expect(verdict.isDecided)
+        #expect(verdict.suspects.allSatisfy { !$0.isProven })
+        #expect(verdict.suspects.allSatisfy { $0.first == LogIndex(256) })
     }
 
     @Test func allAreBlamedWhenAllDiffer() {
@@ -94,13 +110,15 @@ import Testing
         let all = [Self.a: marks(7, 9), Self.b: marks(8, 3), Self.c: marks(8, 0)]
         for waits in [true, false] {
             let verdict = StateSuspect.among(all, voters: [Self.a, Self.b, Self.c], waitsForAll: waits)
-            #expect(verdict.suspects.map(\.member) == [Self.a] && verdict.isDecided)
+            #expect(verdict.suspects.map(\.member) == [Self.a])
+            #expect(verdict.isDecided)
         }
     }
 
     @Test func whoAgreesAgainIsNotBlamed() {
         let all = [Self.a: marks(7, 9, 0), Self.b: marks(7, 8, 5), Self.c: marks(7, 8, 5)]
         #expect(blamed(all, voters: [Self.a, Self.b, Self.c]) == [Self.a])
+
         let healed = [Self.a: marks(7, 9, 5), Self.b: marks(7, 8, 5), Self.c: marks(7, 8, 5)]
         #expect(blamed(healed, voters: [Self.a, Self.b, Self.c]) == [])
     }

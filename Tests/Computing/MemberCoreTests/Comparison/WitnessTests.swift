@@ -5,7 +5,7 @@ import Testing
 
 /// Tests that a copied store is no witness for its source.
 @Suite struct WitnessTests {
-    /// One hash for each of the members 1, 2 and so on; 0 stands for no answer.
+    /// One hash for each of the members 1, 2 and so on; 0 stands for no response.
     private func hashes(_ values: [UInt32], copies: [UInt64]) -> [MemberID: MemberHashes] {
         Dictionary(
             uniqueKeysWithValues: zip(UInt64(1)..., values).map { id, value in
@@ -41,8 +41,14 @@ import Testing
     }
 
     @Test func onlyAllVotersConfirmACopy() {
-        #expect(verdict(7, 7, 7) == .confirmed && verdict(7, 7) == .confirmed && verdict(0) == .confirmed)
-        #expect(verdict(7, 7, 0) == .open && verdict(0, 7, 7) == .open && verdict(7, 8, 0) == .open)
+        #expect(verdict(7, 7, 7) == .confirmed)
+        #expect(verdict(7, 7) == .confirmed)
+        #expect(verdict(0) == .confirmed)
+
+        #expect(verdict(7, 7, 0) == .open)
+        #expect(verdict(0, 7, 7) == .open)
+        #expect(verdict(7, 8, 0) == .open)
+
         #expect(verdict(7, 7, 8) == .contested(by: [MemberID(3)]))
         #expect(verdict(7, 8, 8) == .wrong)
         #expect(verdict(7, 7, 7, 7, 8) == .outvotes([MemberID(5)]))
@@ -52,16 +58,21 @@ import Testing
     func reports() throws {
         let marks = (1...64).map { StateHashMark(index: LogIndex($0), hash: UInt32($0)) }
         let original = ProbeReport.running(MemberHashes(marks))
-        #expect(original.encoded == StateHashMark.encode(marks) && ProbeReport(decoding: original.encoded) == original)
+        #expect(original.encoded == StateHashMark.encode(marks))
+        #expect(ProbeReport(decoding: original.encoded) == original)
+
         let repair = ProbeReport.repairing(receivedBytes: 258)
-        #expect(repair.encoded.array == [2, 1, 0, 0, 0, 0, 0, 0] && ProbeReport(decoding: repair.encoded) == repair)
+        #expect(repair.encoded.array == [2, 1, 0, 0, 0, 0, 0, 0])
+        #expect(ProbeReport(decoding: repair.encoded) == repair)
         #expect(ProbeReport(decoding: "thirteen char") == nil)
 
         let copy = MemberHashes(marks, isCopy: true).encoded
         #expect(ProbeReport(decoding: copy) == .running(MemberHashes(Array(marks.dropFirst()), isCopy: true)))
+
         let read = try #require(StateHashMark.decode(copy))
         let all = [MemberID(1): marks, MemberID(2): read, MemberID(3): read]
         let result = StateSuspect.among(all, voters: all.keys.sorted(), waitsForAll: true)
-        #expect(result.suspects.isEmpty && result.isDecided)
+        #expect(result.suspects.isEmpty)
+        #expect(result.isDecided)
     }
 }

@@ -29,11 +29,13 @@ import Testing
             for next in start.successors where next.story != alone.grown.story { pasts += [next] + next.successors }
         }
         pasts += alone.successors.dropFirst().map(\.grown.grown)
+
         // Strangers: installed anew with the same flags, and with others.
         for flags: UInt64 in [1, 2] {
             let stranger = Past(.founded, hasTokens: hasTokens, family: " again \(flags)", flags: flags)
             pasts += [stranger, stranger.grown.grown]
         }
+
         var all: [RunningMember] = []
         for past in pasts {
             for member in past.cluster.members.prefix(2) {
@@ -42,6 +44,7 @@ import Testing
                     all.append(RunningMember(past, member, leader: MemberID.none, process: all.count))
                 }
             }
+
             let isSimple = past.story.count(where: { $0 != "grown" }) <= 2
             if isSimple { all.append(RunningMember(past, past.cluster.members[0], isClone: true, process: all.count)) }
         }
@@ -50,7 +53,7 @@ import Testing
 
     // MARK: Who dials whom
 
-    /// What the two conclude if `caller` can dial `callee`, as `IdentityTurn` carries it out.
+    /// What the two conclude if `caller` can dial `callee`, as `IdentityTurn` runs the visit.
     private struct Visit {
         var atCaller: Meeting?
         var atCallee: Meeting?
@@ -62,11 +65,14 @@ import Testing
             guard isRecorded || rules.visitsFormerPeers && caller.past.formerURLs.contains(callee.address) else {
                 return
             }
+
             let isTrusted = caller.past.authority == callee.past.authority && (isRecorded || caller.past.authority == 0)
             atCallee = rules.decide(callee.standing, caller.standing, isTrusted ? .called : .anonymous)
             if !isTrusted, atCallee == .strangers { return }
+
             let contact = Meeting.Contact.dialled(callee.address, key: callee.member.key, expected: .none)
             atCaller = rules.decide(caller.standing, callee.standing, isTrusted ? contact : .anonymous)
+
             guard isTrusted, !caller.isClone,
                 let peer = caller.standing.cluster.others.first(where: { $0.peerURLs == [callee.address] }),
                 peer.key == callee.member.key
@@ -89,7 +95,8 @@ import Testing
     }
 
     private static func isJustified(_ reason: Meeting.Reason, of own: RunningMember, by other: RunningMember) -> Bool {
-        let (mine, theirs) = (own.past, other.past)
+        let mine = own.past
+        let theirs = other.past
         if own.recorded.count == 1 {
             let isSuperseded =
                 theirs.story.count > mine.story.count && theirs.story.starts(with: mine.story)
@@ -97,6 +104,7 @@ import Testing
             let beganAtItsAddress = !mine.bootstrappedAt.isEmpty && other.recorded.contains(mine.bootstrappedAt[0])
             return isSuperseded || beganAtItsAddress && mine.story.count == 1
         }
+
         if reason == .copy { return own.isClone && mine.history == theirs.history }
         let wasRemoved = theirs.history == mine.history && theirs.removed.contains(own.member.id)
         return wasRemoved || theirs.ended.contains(mine.history)
@@ -112,16 +120,23 @@ import Testing
     // MARK: The check
 
     private static func faults(of one: RunningMember, and other: RunningMember, _ rules: Rules) -> Set<Fault> {
-        let (there, back) = (Visit(by: one, at: other, rules), Visit(by: other, at: one, rules))
+        let there = Visit(by: one, at: other, rules)
+        let back = Visit(by: other, at: one, rules)
         var faults: Set<Fault> = []
         for (goesThere, goesBack) in rules.networks {
             var atOne: [Meeting?] = goesThere ? [there.atCaller] : []
             var atOther: [Meeting?] = goesThere ? [there.atCallee] : []
-            if goesBack { (atOne, atOther) = (atOne + [back.atCallee], atOther + [back.atCaller]) }
-            if goesThere, goesBack {
-                (atOne, atOther) = (atOne + [back.afterCallBack], atOther + [there.afterCallBack])
+            if goesBack {
+                atOne.append(back.atCallee)
+                atOther.append(back.atCaller)
             }
-            var (stops, reports) = (0, 0)
+            if goesThere, goesBack {
+                atOne.append(back.afterCallBack)
+                atOther.append(there.afterCallBack)
+            }
+
+            var stops = 0
+            var reports = 0
             for (own, rival, meetings) in [(one, other, atOne), (other, one, atOther)] {
                 for case .givesWay(let reason)? in meetings {
                     stops += 1
@@ -129,6 +144,7 @@ import Testing
                 }
                 if meetings.contains(where: { if case .split = $0 { true } else { false } }) { reports += 1 }
             }
+
             let isKin = one.past.family == other.past.family
             let bothServe = one.serves && other.serves
             let isReached =
@@ -137,6 +153,7 @@ import Testing
             if isKin, bothServe, isReached, stops == 0, reports < 2, !isLimit(one, other) {
                 faults.insert(.silentSplit)
             }
+
             let looksLikeKin = isKin || one.past.cluster.clusterID == other.past.cluster.clusterID
             if reports > 0, !(looksLikeKin && bothServe) { faults.insert(.falseAlarm) }
         }
@@ -162,6 +179,7 @@ import Testing
         let count = Self.check(Self.members(beginning, hasTokens: hasTokens), Rules()) { fault, one, other in
             if faults.count < 5 { faults.append("\(fault): \(one) and \(other)") }
         }
+
         #expect(faults == [])
         #expect(count > 5000)
     }
@@ -169,8 +187,10 @@ import Testing
     @Test func peersAreTogetherWhileOneLags() {
         for hasTokens in [false, true] {
             let two = Past(.founded, hasTokens: hasTokens).grown
-            let (first, second) = (two.cluster.members[0], two.cluster.members[1])
+            let first = two.cluster.members[0]
+            let second = two.cluster.members[1]
             let states = [two, two.grown, two.grown.shrunk(by: two.grown.cluster.members[2])]
+
             for (ahead, behind) in states.flatMap({ state in states.map { (state, $0) } }) {
                 for leader in [first.id, second.id, .none] {
                     let one = RunningMember(ahead, first, leader: first.id, process: 1)
@@ -193,6 +213,7 @@ import Testing
         -> Meeting
     {
         guard case .dialled(let url, let key, let expected) = contact else { return .strangers }
+
         if !own.cluster.others.isEmpty, let recorded = own.cluster.members.first(where: { $0.peerURLs == [url] }) {
             let isSameMember = own.cluster.sharesHistory(with: other.cluster) && other.cluster.memberID == recorded.id
             if recorded.id == own.cluster.memberID { return isSameMember ? .givesWay(.copy) : .strangers }
@@ -200,6 +221,7 @@ import Testing
             if isSameMember, other.removed.contains(own.cluster.memberID) { return .givesWay(.removed) }
             return !key.isEmpty && other.ancestors.contains(own.history) ? .givesWay(.superseded) : .strangers
         }
+
         var claimant = other.cluster
         claimant.memberID = expected
         guard own.isAlone, own.removed.isEmpty, claimant.hasServed, let listed = claimant.own,
@@ -215,6 +237,7 @@ import Testing
         _ = Self.check(Self.members(.founded, hasTokens: true), rules) { fault, one, other in
             found.formUnion(["\(fault): \(one) and \(other)", "\(fault): \(other) and \(one)"])
         }
+
         let three = "founded, grown, grown"
         let known = [
             "silentSplit: a (\(three), restored on a inPlace) and b (\(three), restored on b inPlace)",
@@ -222,6 +245,7 @@ import Testing
             "needlessStop: a (\(three)) and c (\(three), restored on c rehearsed)",
         ]
         #expect(known.filter { !found.contains($0) } == [])
+
         // Those rules did stop the image of a member that had begun empty.
         #expect(!found.contains("silentSplit: a (founded) and b (\(three))"))
     }

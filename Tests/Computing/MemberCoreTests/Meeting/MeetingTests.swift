@@ -15,19 +15,25 @@ import Testing
         var mine = RunningMember(own, own.cluster.members[0], process: 1).standing
         var theirs = RunningMember(other, member, process: 2).standing
         change(&mine, &theirs)
+
         let expected = theirs.cluster.others.first { $0.peerURLs == ["a"] }?.id ?? .none
         return Meeting.between(mine, and: theirs, .dialled(member.name, key: member.key, expected: expected))
     }
 
     @Test func anOldImageGivesWayUnlessItWasForced() {
-        let (image, grown) = (Self.alone, Self.alone.grown.grown)
+        let image = Self.alone
+        let grown = Self.alone.grown.grown
+
         #expect(Self.meeting(image, grown, on: 1) == .givesWay(.outgrown))
         #expect(Self.meeting(image, image.grown, on: 1) { $1.cluster.hasLeader = false } == .givesWay(.outgrown))
         #expect(Self.meeting(image.forced(on: image.cluster.members[0]), grown, on: 1) == .split(.sibling))
+
         // A member that has not applied its log yet only seems to be alone.
-        #expect(
-            Self.meeting(image, grown, on: 1) { own, _ in (own.isAlone, own.origin) = (false, nil) }
-                == .split(.descendant))
+        let beforeReplay = Self.meeting(image, grown, on: 1) { own, _ in
+            own.isAlone = false
+            own.origin = nil
+        }
+        #expect(beforeReplay == .split(.descendant))
     }
 
     @Test func aRestoreStopsTheOthersOnlyFromAMembersDiskAndAddress() {
@@ -35,6 +41,7 @@ import Testing
         func meeting(_ kind: Past.Restore) -> Meeting {
             Self.meeting(three, three.restored(on: three.cluster.members[2], kind), on: 0)
         }
+
         #expect(meeting(.inPlace) == .givesWay(.superseded))
         for kind in [Past.Restore.rehearsed, .onNewDisk, .elsewhere] { #expect(meeting(kind) == .split(.descendant)) }
     }
@@ -45,8 +52,10 @@ import Testing
             let meeting = Self.meeting(Past(.founded, hasTokens: false), old, on: 1, change: change)
             return if case .givesWay(.displaced) = meeting { true } else { false }
         }
+
         #expect(isDisplaced { $1.cluster.hasLeader = false })
         #expect(isDisplaced { $1.cluster.clusterID = 2 })
+
         #expect(!isDisplaced { ($1.cluster.clusterID, $1.cluster.hasLeader) = (2, false) })
         #expect(!isDisplaced { $1.cluster.members[0].name = "another" })
         #expect(!isDisplaced { $1.cluster.hasData = false })
@@ -59,6 +68,7 @@ import Testing
         let own = RunningMember(Self.alone, Self.alone.cluster.members[0], process: 1).standing
         let again = Past(.founded, hasTokens: true, family: " again")
         let other = RunningMember(again, again.cluster.members[0], process: 2).standing
+
         #expect(Meeting.between(own, and: other, .anonymous) == .strangers)
         #expect(Meeting.between(own, and: other, .called) == .split(.sibling))
     }

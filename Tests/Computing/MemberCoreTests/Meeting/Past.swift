@@ -56,6 +56,7 @@ struct Past {
             if cluster.members.count > 1 { next.append(shrunk(by: member)) }
             next += [forced(on: member), restored(on: member, .inPlace)]
         }
+
         let last = cluster.members[cluster.members.count - 1]
         next += [restored(on: last, .rehearsed), restored(on: last, .elsewhere)]
         return next + [authority == 0 ? restoredTogether : restored(on: last, .onNewDisk)]
@@ -91,6 +92,7 @@ struct Past {
         var member = next.member(MemberID(Self.number(next.story, "member")), on: kind == .elsewhere ? "x" : old.name)
         if kind != .onNewDisk { member.key = old.key }
         next.cluster.members = [member]
+
         next.formerURLs.removeAll { $0 == member.name }
         next.isBeside = kind == .rehearsed || next.formerURLs.isEmpty
         if !next.isBeside { next.ended = next.replaced }
@@ -111,7 +113,8 @@ struct Past {
         next.ancestors.insert(history, at: 0)
         next.replaced.insert(history)
         next.formerURLs += cluster.members.flatMap(\.peerURLs)
-        (next.removed, next.bootstrappedAt) = ([], [])
+        next.removed = []
+        next.bootstrappedAt = []
         return next
     }
 
@@ -150,12 +153,16 @@ struct RunningMember: CustomStringConvertible {
         self.member = member
         address = isClone ? "clone" : member.name
         recorded = past.cluster.members.flatMap(\.peerURLs)
+
         var standing = MemberIntroduction(past.cluster)
         standing.cluster.memberID = member.id
         standing.leader = leader ?? member.id
         standing.cluster.hasLeader = standing.leader != .none
-        (standing.removed, standing.ancestors, standing.isBeside) = (past.removed, past.ancestors, past.isBeside)
-        (standing.history, standing.process) = (past.history, UInt64(process))
+        standing.removed = past.removed
+        standing.ancestors = past.ancestors
+        standing.isBeside = past.isBeside
+        standing.history = past.history
+        standing.process = UInt64(process)
         standing.isAlone = past.cluster.members.count == 1
         if !past.bootstrappedAt.isEmpty, member.name == "a" { standing.origin = Origin(peerURLs: past.bootstrappedAt) }
         self.standing = standing
@@ -165,6 +172,8 @@ struct RunningMember: CustomStringConvertible {
     var isClone: Bool { address != member.name }
 
     var description: String {
-        "\(isClone ? "a clone of " : "")\(member.name) (\(past.story.joined(separator: ", "))\(serves ? "" : "; no leader"))"
+        let prefix = if isClone { "a clone of " } else { "" }
+        let suffix = if serves { "" } else { "; no leader" }
+        return "\(prefix)\(member.name) (\(past.story.joined(separator: ", "))\(suffix))"
     }
 }

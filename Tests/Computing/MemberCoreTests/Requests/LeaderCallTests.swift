@@ -6,7 +6,7 @@ import MartletStateMachine
 import MartletWire
 import Testing
 
-/// Tests how a member forwards requests that only the leader can answer.
+/// Tests how a member forwards requests that only the leader can serve.
 @Suite struct LeaderCallTests {
     private static let own = MemberID(1)
 
@@ -39,7 +39,7 @@ import Testing
     }
 }
 
-/// Tests the leader's answers about leases.
+/// Tests the leader's responses about leases.
 @Suite struct LeaseResponsesTests {
     private let lessor = Lessor()
     private let header = ResponseHeader(clusterID: 1, memberID: 2, revision: 3, raftTerm: 4)
@@ -53,6 +53,7 @@ import Testing
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
         let answers = LeaseResponses(lessor: lessor)
+
         try begin(answers, [5, 6])
         let bytes = try answers.finish(.leaseRenew, LeaderRequest.pack([5, 6]), header: header, now: 3_000_000_000)
         #expect(LeaderRequest.unpack(bytes) == [10, 0])
@@ -64,6 +65,7 @@ import Testing
         lessor.promote(now: 0, extend: 0)
         let answers = LeaseResponses(lessor: lessor)
         try begin(answers, [5])
+
         lessor.demote()
         #expect(throws: RequestError.notLeader) {
             try answers.finish(.leaseRenew, LeaderRequest.pack([5]), header: header, now: 0)
@@ -86,6 +88,7 @@ import Testing
     @Test func tellsTheTimeToLive() throws {
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
+
         let body = LeaseTimeToLiveRequest(id: 5, keys: true).encoded()
         let bytes = try LeaseResponses(lessor: lessor).finish(
             .leaseTimeToLive, body, header: header, now: 4_000_000_000)

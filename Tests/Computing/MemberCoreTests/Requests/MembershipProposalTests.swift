@@ -6,6 +6,12 @@ import Testing
 
 /// Tests how the leader handles a membership change. `MembershipChecksTests` tests the rules.
 @Suite struct MembershipProposalTests {
+    private enum Step: Equatable {
+        case propose(MemberTable.Change)
+        case checkAgain
+        case refuse(RequestError)
+    }
+
     private static let leader = MemberID(1)
     private static let addresses = MembershipProposal.Addresses(
         normalize: { $0.hasPrefix("http://") ? $0 : nil }, makeIdentity: { _ in MemberID(9) })
@@ -28,26 +34,33 @@ import Testing
         MembershipProposal(request, MemberRequest(id: id, peerURLs: urls), addresses: addresses)
     }
 
+    /// Takes the next step, in a form that an assertion can compare and show.
+    private func next(
+        _ proposal: inout MembershipProposal, isLeader: Bool = true, _ situation: MembershipChecks.Situation
+    ) -> Step {
+        switch proposal.next(isLeader: isLeader, situation) {
+        case .propose(let change): .propose(change)
+        case .checkAgain: .checkAgain
+        case .refuse(let error): .refuse(error)
+        }
+    }
+
     /// The leader checks a learner that is behind a second time, because its progress is only published with the
     /// heartbeats.
     @Test func looksTwiceAtALearner() {
         var proposal = Self.proposal(.memberPromote, id: 3)
-        guard case .checkAgain = proposal.next(isLeader: true, Self.situation(match: 50)) else {
-            return #expect(Bool(false))
-        }
+        #expect(next(&proposal, Self.situation(match: 50)) == .checkAgain)
+
         var other = proposal
-        guard case .propose(.promote(MemberID(3))) = proposal.next(isLeader: true, Self.situation()) else {
-            return #expect(Bool(false))
-        }
-        guard case .refuse(.membership(.learnerNotReady)) = other.next(isLeader: true, Self.situation(match: 50)) else {
-            return #expect(Bool(false))
-        }
+        #expect(next(&proposal, Self.situation()) == .propose(.promote(MemberID(3))))
+        #expect(next(&other, Self.situation(match: 50)) == .refuse(.membership(.learnerNotReady)))
     }
 
     @Test func withoutALeaderOnlyUnstartedMembersAreAReason() {
         let unstarted = ClusterMember(id: MemberID(2), name: "", peerURLs: ["http://m2"], isLearner: false)
         let situation = MembershipChecks.Situation(
             table: MemberTable(members: [Self.member(1), unstarted]), leader: Self.leader)
+
         let refusal = Self.proposal(.memberAdd, ["http://new"]).refusalWithoutLeader(situation)
         #expect(refusal == RequestError.membership(.notEnoughStarted))
         #expect(Self.proposal(.memberRemove, id: 77).refusalWithoutLeader(situation) == nil)
@@ -76,6 +89,7 @@ import Testing
                 }
             }
         }
+
         let removal = Self.proposal(.memberRemove, id: 2)
         #expect(refusal(removal, Self.three(absent: [])) == nil)
         #expect(refusal(removal, Self.three(absent: [3])) == .membership(.unhealthy))
@@ -89,29 +103,23 @@ import Testing
         var proposal = Self.proposal(.memberRemove, id: 2)
         var situation = Self.three(absent: [])
         situation.match[MemberID(3)] = .zero
-        guard case .checkAgain = proposal.next(isLeader: true, situation),
-            case .refuse(.membership(.unhealthy)) = proposal.next(isLeader: true, Self.three(absent: [3]))
-        else { return #expect(Bool(false)) }
+
+        #expect(next(&proposal, situation) == .checkAgain)
+        #expect(next(&proposal, Self.three(absent: [3])) == .refuse(.membership(.unhealthy)))
     }
 
     @Test func deposedLeaderRefuses() {
         var proposal = Self.proposal(.memberRemove, id: 3)
-        guard case .refuse(.notLeader) = proposal.next(isLeader: false, Self.situation()) else {
-            return #expect(Bool(false))
-        }
+        #expect(next(&proposal, isLeader: false, Self.situation()) == .refuse(.notLeader))
     }
 
     @Test(arguments: [[], ["m4:2380"], ["http://m4", "m5"]]) func refusesBadURLs(_ urls: [String]) {
         var proposal = Self.proposal(.memberUpdate, id: 2, urls)
-        guard case .refuse(.membership(.badURLs)) = proposal.next(isLeader: true, Self.situation()) else {
-            return #expect(Bool(false))
-        }
+        #expect(next(&proposal, Self.situation()) == .refuse(.membership(.badURLs)))
     }
 
     @Test func unknownMemberComesBeforeBadURLs() {
         var proposal = Self.proposal(.memberUpdate, id: 77, ["m4:2380"])
-        guard case .refuse(.membership(.memberNotFound)) = proposal.next(isLeader: true, Self.situation()) else {
-            return #expect(Bool(false))
-        }
+        #expect(next(&proposal, Self.situation()) == .refuse(.membership(.memberNotFound)))
     }
 }

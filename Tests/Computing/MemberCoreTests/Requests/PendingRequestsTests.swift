@@ -38,7 +38,9 @@ private final class TestPath: RequestPath {
 
     @Test mutating func answersOnce() {
         let (id, error) = propose("a")
-        #expect(error == nil && path.proposed == [id])
+        #expect(error == nil)
+        #expect(path.proposed == [id])
+
         #expect(requests.end(id) == "a")
         #expect(requests.end(id) == nil)
         #expect(requests.nextExpired(now: .max / 2) == nil)
@@ -50,18 +52,23 @@ private final class TestPath: RequestPath {
         _ = propose("c", now: 2)
         #expect(requests.end(second) == "b")
         #expect(requests.nextExpired(now: 6_999_999_999) == nil)
+
         let first = requests.nextExpired(now: 7_000_000_002)
-        #expect(first?.waiter == "a" && first?.error == .timeout)
+        #expect(first?.waiter == "a")
+        #expect(first?.error == .timeout)
         #expect(requests.nextExpired(now: 7_000_000_002)?.waiter == "c")
         #expect(requests.nextExpired(now: 7_000_000_002) == nil)
     }
 
     @Test mutating func refusesWhatNobodyTakes() {
         #expect(propose("large", bytes: 51 << 20).1 == .requestTooLarge)
+
         path.isFull = true
         #expect(propose("a").1 == .tooManyRequests)
+
         path.isStopping = true
         #expect(propose("b").1 == .stopped)
+
         path.storeHasRoom = false
         #expect(propose("c").1 == .stopped)
         #expect(requests.endAll().isEmpty)
@@ -72,21 +79,27 @@ private final class TestPath: RequestPath {
         path.storeHasRoom = false
         _ = propose("expired", now: 0)
         let (second, _) = propose("b", now: 5)
-        #expect(requests.hasBacklog && path.proposed.isEmpty)
+        #expect(requests.hasBacklog)
+        #expect(path.proposed.isEmpty)
+
         path.storeHasRoom = true
         // The next proposal must not overtake the waiting ones.
         let (third, _) = propose("c", now: 5)
         #expect(path.proposed.isEmpty)
+
         #expect(requests.nextExpired(now: 7_000_000_000)?.waiter == "expired")
         #expect(requests.proposeWaiting(through: path).isEmpty)
-        #expect(path.proposed == [second, third] && !requests.hasBacklog)
+        #expect(path.proposed == [second, third])
+        #expect(!requests.hasBacklog)
     }
 
-    /// The size of large proposals in flight is limited. Each answer lets the next proposal through.
+    /// The size of large proposals in flight is limited. Each response lets the next proposal through.
     @Test mutating func limitsLargePayloadsUnderWay() {
         let large = (0..<3).map { _ in propose("large", bytes: 15 << 20).0 }
         #expect(path.proposed == Array(large[..<2]))
-        #expect(requests.proposeWaiting(through: path).isEmpty && path.proposed.count == 2)
+        #expect(requests.proposeWaiting(through: path).isEmpty)
+        #expect(path.proposed.count == 2)
+
         _ = requests.end(large[0])
         _ = requests.proposeWaiting(through: path)
         #expect(path.proposed == large)
@@ -99,13 +112,23 @@ private final class TestPath: RequestPath {
     }
 
     @Test mutating func readsWaitForTheirIndex() {
-        guard case .waits = requests.read(for: "a", through: path, now: 0) else { return #expect(Bool(false)) }
+        let first = requests.read(for: "a", through: path, now: 0)
+        guard case .waits = first else {
+            Issue.record("the read does not wait: \(first)")
+            return
+        }
+
         #expect(requests.newSlowReads(patience: 500, now: 499) == 0)
         #expect(requests.newSlowReads(patience: 500, now: 500) == 1)
         #expect(requests.newSlowReads(patience: 500, now: 501) == 0)
         #expect(requests.end(path.reads[0]) == "a")
+
         path.servesReadsLocally = true
-        guard case .now = requests.read(for: "b", through: path, now: 0) else { return #expect(Bool(false)) }
+        let local = requests.read(for: "b", through: path, now: 0)
+        guard case .now = local else {
+            Issue.record("the read is not served at once: \(local)")
+            return
+        }
         #expect(path.reads.count == 1)
     }
 
@@ -114,7 +137,7 @@ private final class TestPath: RequestPath {
         #expect(requests.endAll() == ["a", "b", "c"])
     }
 
-    /// A request ID encodes the event loop that waits for the answer. Only the member that created the ID can decode
+    /// A request ID encodes the event loop that waits for the response. Only the member that created the ID can decode
     /// the loop.
     @Test func identitiesNameTheirLoop() {
         var identities = RequestIdentities(member: MemberID(0xabc_0007), loop: 3, firstNumber: 1 << 39)
@@ -122,6 +145,7 @@ private final class TestPath: RequestPath {
         #expect(id != identities.next())
         #expect(RequestID.loop(of: id, member: MemberID(0xabc_0007)) == 3)
         #expect(RequestID.loop(of: id, member: MemberID(8)) == nil)
+
         let own = RequestID.make(member: MemberID(7), loop: RequestID.noLoop, number: 1)
         #expect(RequestID.loop(of: own, member: MemberID(7)) == nil)
     }

@@ -44,6 +44,7 @@ private struct DiskModel {
                 pacing.nothingWaits()
                 continue
             }
+
             let start = nanoseconds
             guard pacing.mustCommit(bytes: Int(waiting), isUrgent: false, now: start) else { continue }
             commit()
@@ -55,21 +56,25 @@ private struct DiskModel {
         let bytes = min(waiting, Double(CommitPacing.commitBytes))
         let duration = syncSeconds + bytes / diskRate
         if let oldest, bytes == waiting { longestWait = max(longestWait, now - oldest) }
+
         waiting -= bytes
         let came = now
         pass(duration)
         oldest = waiting > 0 ? came : nil
+
         busySeconds += duration
         commits += 1
         largestCommit = max(largestCommit, bytes)
     }
 }
 
+/// Tests how the store's commits share a disk with the log.
 @Suite struct CommitPacingTests {
     /// If the disk is fast enough, the log can use it most of the time.
     @Test(arguments: [1e5, 1e6, 1e7, 3e7]) func theLogHasTheDiskMostOfTheTime(comingRate: Double) {
         var model = DiskModel(comingRate: comingRate, diskRate: 300e6)
         model.run(seconds: 30)
+
         #expect(model.busySeconds < 0.27 * model.now)
         #expect(model.mostWaiting < Double(CommitPacing.urgentBytes))
         #expect(model.largestCommit <= Double(CommitPacing.commitBytes))
@@ -79,7 +84,8 @@ private struct DiskModel {
     @Test func littleWaitsForTheDelay() {
         var model = DiskModel(comingRate: 10_000, diskRate: 300e6)
         model.run(seconds: 30)
-        #expect(model.commits >= 20 && model.commits <= 31)
+        #expect(model.commits >= 20)
+        #expect(model.commits <= 31)
         #expect(model.longestWait < 1.2)
     }
 
@@ -105,8 +111,10 @@ private struct DiskModel {
         func decide(_ bytes: Int, isUrgent: Bool = false, now: UInt64) -> Bool {
             pacing.mustCommit(bytes: bytes, isUrgent: isUrgent, now: now)
         }
+
         let early = [decide(100, now: 10), decide(100, isUrgent: true, now: 10)]
         #expect(early == [false, true])
+
         pacing.committed(from: 10, to: 400_000_010, bytes: 0)
         pacing.nothingWaits()
         // The store pauses between commits, unless a caller waits or much data is waiting.
@@ -116,6 +124,7 @@ private struct DiskModel {
             decide(CommitPacing.urgentBytes, now: 400_000_020),
         ]
         #expect(resting == [false, true, true])
+
         let rested = decide(CommitPacing.commitBytes, now: 900_000_010)
         #expect(rested)
     }
@@ -124,6 +133,7 @@ private struct DiskModel {
         var pacing = CommitPacing()
         let isDue = pacing.mustCommit(bytes: 2 * CommitPacing.urgentBytes, isUrgent: false, now: 10)
         #expect(isDue)
+
         pacing.postponed(now: 10)
         #expect(pacing.patienceMilliseconds(now: 10) == Int(CommitPacing.restMax / 1_000_000))
     }
@@ -132,6 +142,7 @@ private struct DiskModel {
     func slowWritesArePolledSeldom(bytes: Int, waitedMilliseconds: Int, patience: Int) {
         var pacing = CommitPacing()
         let isDue = pacing.mustCommit(bytes: bytes, isUrgent: false, now: 0)
-        #expect(!isDue && pacing.patienceMilliseconds(now: UInt64(waitedMilliseconds) * 1_000_000) == patience)
+        #expect(!isDue)
+        #expect(pacing.patienceMilliseconds(now: UInt64(waitedMilliseconds) * 1_000_000) == patience)
     }
 }

@@ -24,10 +24,12 @@ private struct ScrubModel {
             now += max(1, pacing.patience(now: now))
             wakeUps += 1
             guard pacing.isDue(now: now) else { continue }
+
             if stepsDone == 0 { passes.append(now) }
             let start = now
             now += stepNanoseconds
             busyNanoseconds += stepNanoseconds
+
             stepsDone = (stepsDone + 1) % steps
             let cursor = stepsDone == 0 ? nil : Revision(main: Int64(stepsDone))
             pacing.stepped(to: cursor, from: start, to: now)
@@ -35,11 +37,13 @@ private struct ScrubModel {
     }
 }
 
+/// Tests how often and how fast the store is verified in the background.
 @Suite struct ScrubPacingTests {
     @Test("A small store is read a few times a day", arguments: [1, 10, 1000])
     func smallStore(steps: Int) {
         var model = ScrubModel(steps: steps)
         model.run(hours: 240)
+
         #expect((39...40).contains(model.passes.count))
         #expect(model.passes[0] == ScrubPacing.passPeriod, "opening the store has verified it")
         for (one, next) in zip(model.passes, model.passes.dropFirst()) {
@@ -53,9 +57,12 @@ private struct ScrubModel {
         var model = ScrubModel(steps: 100_000)
         model.pacing = ScrubPacing(now: 0, isVerified: false)
         model.run(hours: 1)
-        #expect(model.passes.first == ScrubPacing.firstPassDelay && model.wakeUps == model.steps + 1)
+        #expect(model.passes.first == ScrubPacing.firstPassDelay)
+        #expect(model.wakeUps == model.steps + 1)
+
         model.run(hours: 7)
-        #expect(model.passes.count == 2 && model.pacing.cursor != nil)
+        #expect(model.passes.count == 2)
+        #expect(model.pacing.cursor != nil)
     }
 
     @Test("A large store is read without pauses between passes, in a tenth of the time")
@@ -64,6 +71,7 @@ private struct ScrubModel {
         let steps = 7 * 3600 * 1_000_000_000 / 110_000_000
         var model = ScrubModel(steps: steps)
         model.run(hours: 47)
+
         #expect(model.passes.count == 6)
         #expect(model.busyNanoseconds < model.now / 10)
         for (one, next) in zip(model.passes, model.passes.dropFirst()) {

@@ -35,8 +35,11 @@ private struct StoreRun {
                 do throws(StoreError) {
                     _ = try fixture.writer.persist(bytesMax: commit.bytesMax)
                     turn.committed(commit, from: now, to: now, foundRoom: true)
-                } catch { turn.committed(commit, from: now, to: now, foundRoom: false) }
+                } catch {
+                    turn.committed(commit, from: now, to: now, foundRoom: false)
+                }
             }
+
             if var pass = turn.nextSlice(view, now: now) {
                 try fixture.writer.releaseSpace(&pass)
                 if let result = turn.finishedSlice(pass, view, from: now, to: now) { returned.append(result) }
@@ -45,42 +48,52 @@ private struct StoreRun {
         }
     }
 
-    /// Persists a first entry, which records the term and the founding.
+    /// Persists a first entry, which records the term and the bootstrap.
     mutating func begin() throws {
         try apply(fixture.put())
         try run(milliseconds: 0)
-        try #require(isPersisted && commits == 1)
+        try #require(isPersisted)
+        try #require(commits == 1)
     }
 
     var isPersisted: Bool { fixture.store.numbers().persistedIndex == fixture.store.appliedIndex }
 }
 
+/// Tests when the store commits, and what it does on a full disk.
 @Suite struct StoreTurnTests {
     @Test("A small amount of data waits for the delay, unless a caller waits for it")
     func delay() throws {
         var run = try StoreRun()
         try run.begin()
+
         try run.apply(run.fixture.put())
         try run.run(milliseconds: 359_900)
         #expect(!run.isPersisted)
+
         try run.run(milliseconds: 300)
-        #expect(run.isPersisted && run.commits == 2)
+        #expect(run.isPersisted)
+        #expect(run.commits == 2)
+
         try run.apply(run.fixture.put())
         run.turn.hasten()
         #expect(run.turn.patienceMilliseconds(now: run.now) == 0)
+
         try run.run(milliseconds: 1)
-        #expect(run.isPersisted && run.commits == 3)
+        #expect(run.isPersisted)
+        #expect(run.commits == 3)
     }
 
     @Test("A write of 1 KB a second, with its leases, costs one commit in six minutes")
     func idleControlPlane() throws {
         var run = try StoreRun()
         try run.begin()
+
         for second in 0..<800 {
             try run.apply(run.fixture.put(bytes: 1000))
             if second % 10 == 0 { try run.apply(run.fixture.entry(.grant(id: Int64(second + 1), ttlSeconds: 15))) }
             try run.run(milliseconds: 999)
         }
+
         // One is that of the beginning.
         #expect(run.commits == 3)
     }
@@ -93,6 +106,7 @@ private struct StoreRun {
         try run.apply(run.fixture.entry(.compact(4)))
         try run.run(milliseconds: 0)
         #expect(run.isPersisted)
+
         while run.fixture.store.sweepStep(maxKeys: 10) == .more {}
         #expect(run.fixture.store.numbers().pendingDeletions == 2)
         try run.run(milliseconds: 0)
@@ -108,6 +122,7 @@ private struct StoreRun {
         try run.apply(run.fixture.put(bytes: 1 << 20))
         try run.run(milliseconds: 5000)
         #expect(!run.isPersisted)
+
         try run.apply(run.fixture.put(bytes: 1 << 20))
         try run.run(milliseconds: 0)
         #expect(run.fixture.store.numbers().unpersistedBytes < CommitPacing.commitBytes)
@@ -119,6 +134,7 @@ private struct StoreRun {
         try run.begin()
         for _ in 0..<StoreTurn.lazyEntriesMax { try run.apply(run.fixture.entry(.compact(100))) }
         #expect(run.fixture.store.numbers().unpersistedBytes == 0)
+
         try run.run(milliseconds: 1100)
         #expect(run.isPersisted)
     }
@@ -128,9 +144,11 @@ private struct StoreRun {
         var run = try StoreRun()
         try run.begin()
         let before = run.fixture.store.backendSizes
+
         try run.apply(run.fixture.put(bytes: 100_000))
         let after = run.fixture.store.backendSizes
-        #expect(after.inUseBytes >= before.inUseBytes + 100_000 && after.fileBytes >= after.inUseBytes)
+        #expect(after.inUseBytes >= before.inUseBytes + 100_000)
+        #expect(after.fileBytes >= after.inUseBytes)
     }
 
     @Test("A catalog that is behind catches up without writes, once the disk has room to spare")
@@ -139,7 +157,9 @@ private struct StoreRun {
         run.view.freeBytes = 40 << 20
         try run.apply(run.fixture.put())
         try run.run(milliseconds: 5000)
-        #expect(run.isPersisted && run.commits == 1)
+        #expect(run.isPersisted)
+        #expect(run.commits == 1)
+
         run.view.freeBytes = 1 << 30
         try run.run(milliseconds: 5000)
         #expect(run.commits == 2)
@@ -150,9 +170,12 @@ private struct StoreRun {
         var run = try StoreRun()
         run.view.freeBytes = 6 << 20
         for _ in 0..<4 { try run.apply(run.fixture.put(bytes: 200 << 10)) }
+
         run.turn.hasten()
         try run.run(milliseconds: 5000)
-        #expect(run.turn.isFull && run.isPersisted && run.commits >= 3)
+        #expect(run.turn.isFull)
+        #expect(run.isPersisted)
+        #expect(run.commits >= 3)
         #expect(run.turn.notes.count == 1)
     }
 
@@ -162,10 +185,13 @@ private struct StoreRun {
         for _ in 0..<3 { try run.apply(run.fixture.put()) }
         run.turn.hasten()
         try run.run(milliseconds: 1)
+
         run.view.freeBytes = 1 << 20
         try run.apply(run.fixture.put())
         try run.run(milliseconds: 5000)
-        #expect(run.turn.isFull && !run.isPersisted)
+        #expect(run.turn.isFull)
+        #expect(!run.isPersisted)
+
         try run.apply(run.fixture.entry(.compact(4)))
         try run.run(milliseconds: 5000)
         #expect(run.isPersisted)
@@ -177,7 +203,9 @@ private struct StoreRun {
         run.view.freeBytes = 6 << 20
         try run.apply(run.fixture.put())
         try run.run(milliseconds: 3000)
-        #expect(run.turn.isFull && run.isPersisted)
+        #expect(run.turn.isFull)
+        #expect(run.isPersisted)
+
         run.view.freeBytes = 1 << 30
         try run.run(milliseconds: 1000)
         #expect(!run.turn.isFull)
@@ -190,10 +218,13 @@ private struct StoreRun {
         try run.apply(run.fixture.put(bytes: 5000))
         run.fixture.backend.setCapacity(bytes: 1000)
         try run.run(milliseconds: 3000)
-        #expect(run.turn.isFull && run.fixture.writer.hasUnfinished)
+        #expect(run.turn.isFull)
+        #expect(run.fixture.writer.hasUnfinished)
+
         run.fixture.backend.setCapacity(bytes: .max)
         try run.run(milliseconds: 3000)
-        #expect(!run.turn.isFull && run.isPersisted)
+        #expect(!run.turn.isFull)
+        #expect(run.isPersisted)
         #expect(run.fixture.backend.sizes.inUseBytes > 5000)
     }
 
@@ -202,10 +233,14 @@ private struct StoreRun {
         var run = try StoreRun()
         try run.apply(run.fixture.put())
         #expect(run.turn.takesCallers)
+
         run.turn.startReturningSpace(now: run.now)
         #expect(!run.turn.takesCallers)
+
         try run.run(milliseconds: 50)
-        #expect(run.isPersisted && run.returned == [.done] && run.turn.takesCallers)
+        #expect(run.isPersisted)
+        #expect(run.returned == [.done])
+        #expect(run.turn.takesCallers)
         #expect(run.turn.notes == [.returnedSpace(bytes: 0)])
     }
 }
