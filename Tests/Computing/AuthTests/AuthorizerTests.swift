@@ -3,6 +3,7 @@ import MartletPrimitives
 import MartletWire
 import Testing
 
+/// Tests which keys and ranges a user's roles allow.
 @Suite struct AuthorizerTests {
     private static let user = Caller(name: "u", revision: .max)
 
@@ -37,7 +38,9 @@ import Testing
                             try authorizer.checkRead(caller, key: key, end: end)
                         }
                         return nil
-                    } catch { return error }
+                    } catch {
+                        return error
+                    }
                 }
             }
         }
@@ -71,6 +74,7 @@ import Testing
             if permissions.contains(where: { $0.key == permission.key && $0.rangeEnd == end }) { continue }
             if end.isEmpty || end == Bytes([0]) || permission.key < end { permissions.append(permission) }
         }
+
         let checks = try Checks(permissions)
         for key in Self.keys {
             let readers = permissions.filter { $0.type != AuthPermission.write }
@@ -78,6 +82,7 @@ import Testing
             let writers = permissions.filter { $0.type != AuthPermission.read }
             #expect(checks.allows(key, writes: true) == writers.contains { contains($0, key) })
         }
+
         // An allowed range must not contain a forbidden key.
         for start in Self.keys {
             for end in Self.keys + [Bytes([0])] where checks.allows(start, end) {
@@ -92,6 +97,7 @@ import Testing
         let checks = try Checks([
             AuthPermission(key: "a", rangeEnd: "c"), AuthPermission(key: "c", rangeEnd: "e"), AuthPermission(key: "e"),
         ])
+
         #expect(checks.allows("a", "e"))
         #expect(checks.allows("a", Bytes([0x65, 0])))
         #expect(!checks.allows("a", "f"))
@@ -103,14 +109,17 @@ import Testing
     func refusals() throws {
         let checks = try Checks([AuthPermission(key: "a")])
         let revision = checks.authorizer.table.revision
+
         #expect(checks.refusal("a", by: .anonymous) == .userEmpty)
         #expect(checks.refusal("a", by: Caller(name: "u", revision: revision - 1)) == .oldRevision)
         #expect(checks.refusal("a", by: Caller(name: "u", revision: revision)) == nil)
         #expect(checks.refusal("a", by: Caller(name: "nobody", revision: revision)) == .permissionDenied)
+
         #expect(throws: AuthError.permissionDenied) { try checks.authorizer.checkRoot(Self.user) }
         #expect(throws: AuthError.userNotFound) {
             try checks.authorizer.checkRoot(Caller(name: "nobody", revision: revision))
         }
+
         try checks.authorizer.change { (table) throws(AuthError) in try table.grant(role: AuthTable.root, to: "u") }
         try checks.authorizer.checkRoot(Self.user)
         #expect(checks.allows("z", Bytes([0]), writes: true))

@@ -15,9 +15,11 @@ import Testing
             let end: Bytes = ["", "x", "y"][Int(random.next() % 3)]
             return AuthPermission(type: Int32(random.next() % 3), key: Self.name(&random), rangeEnd: end)
         }
+
         var plain = AuthRole(name: "r", permissions: (0..<seed % 3 * 5).map { _ in permission() })
         if seed % 2 == 0 { plain.permissions.sort { $0.key < $1.key } }
         var table = AuthTable(stored: [.role(1, StoredRole(plain))])
+
         for step in 0..<100 {
             let next = permission()
             let same = plain.permissions.firstIndex { $0.key == next.key && $0.rangeEnd == next.rangeEnd }
@@ -29,17 +31,22 @@ import Testing
                 plain.permissions.replaceSubrange(place..<place + (same == nil ? 0 : 1), with: [next])
                 try table.grant(next, to: "r")
             }
+
             guard case .role(1, let stored?)? = table.takeChanges().first else { throw AuthError.roleNotFound }
-            #expect(stored.encoded() == plain.encoded() && table.role("r") == plain)
+            #expect(stored.encoded() == plain.encoded())
+            #expect(table.role("r") == plain)
         }
     }
 
     @Test(arguments: 0..<10 as Range<UInt64>) func usersAreEncodedLikePlainLists(seed: UInt64) throws {
         var random = PRNG(seed: seed)
-        var (table, plain) = (AuthTable(), [Bytes: AuthUser]())
+        var table = AuthTable()
+        var plain = [Bytes: AuthUser]()
         var stored: [UInt64: Bytes] = [:]
+
         for _ in 0..<300 {
-            let (user, role) = (Self.name(&random), Self.name(&random))
+            let user = Self.name(&random)
+            let role = Self.name(&random)
             switch random.next() % 8 {
             case 0 where plain[user] != nil:
                 try table.deleteUser(user)
@@ -57,6 +64,7 @@ import Testing
                 let roles = Set((plain[user]?.roles ?? []) + [role]).sorted()
                 plain[user] = AuthUser(name: user, password: "hash", roles: roles)
             }
+
             for case .user(let number, let record) in table.takeChanges() { stored[number] = record?.encoded() }
             #expect(Set(stored.values) == Set(plain.values.map { $0.encoded() }))
         }
@@ -68,7 +76,9 @@ import Testing
             try table.addUser(name, password: "", hasNoPassword: true)
             try table.addRole(name)
         }
-        #expect(table.userNames == ["e\u{301}", "\u{e9}"] && table.roleNames == table.userNames)
+
+        #expect(table.userNames == ["e\u{301}", "\u{e9}"])
+        #expect(table.roleNames == table.userNames)
     }
 
     @Test func theKeysOfALeaseAreReadOnlyAfterAnotherUserHasAttachedOne() throws {
@@ -79,7 +89,10 @@ import Testing
             try table.addUser(user, password: "", hasNoPassword: true)
             try table.grant(role: role, to: user)
         }
-        var (authorizer, keys, reads) = (Authorizer(table), [Bytes](), 0)
+
+        var authorizer = Authorizer(table)
+        var keys = [Bytes]()
+        var reads = 0
         func attach(_ key: Bytes, as user: Bytes) throws {
             try authorizer.checkAttaching(Caller(name: user, revision: .max), to: 1) {
                 reads += 1
@@ -87,12 +100,16 @@ import Testing
             }
             keys.append(key)
         }
+
         for key in ["a1", "a2", "a3"] as [Bytes] { try attach(key, as: "ann") }
         #expect(reads == 1)
+
         try attach("z", as: "root")
         #expect(throws: AuthError.permissionDenied) { try attach("a4", as: "ann") }
+
         keys.removeLast()
         try attach("a4", as: "ann")
+
         try authorizer.change { (table) throws(AuthError) in try table.revoke(role: "r", from: "ann") }
         #expect(throws: AuthError.permissionDenied) { try attach("a5", as: "ann") }
     }
@@ -102,6 +119,7 @@ import Testing
         for (token, user) in [("1", "ann"), ("2", "bob")] as [(Bytes, Bytes)] { tokens.add(token, of: user, now: 1) }
         tokens.removeAll(of: "ann")
         tokens.add("3", of: "ann", now: 1)
+
         for user in ["x", "y", "z", "w"] as [Bytes] {
             #expect((["1", "2", "3"] as [Bytes]).map { tokens.user(of: $0, now: 2) } == [nil, "bob", "ann"])
             tokens.removeAll(of: user)

@@ -2,6 +2,7 @@ import MartletLeasing
 import MartletPrimitives
 import Testing
 
+/// Tests when leases expire, and how fast they are revoked.
 @Suite struct LeaseTimeTests {
     /// Simulates 4,000 leases in two hours, with mixed TTLs and random renewals. No lease ends early, every one is
     /// revoked within its TTL plus one second, and the heaps stay proportional to the number of leases.
@@ -12,12 +13,15 @@ import Testing
         configuration.checkpointIntervalNanoseconds = 0
         let lessor = Lessor(configuration: configuration)
         lessor.promote(now: 0, extend: second)
+
         let ttls: [Int64] = [2, 15, 60, 300, 3600, 2 * 3600]
-        let (leases, grantingTime) = (Int64(4000), 2 * 3600 * second)
+        let leases = Int64(4000)
+        let grantingTime = 2 * 3600 * second
         var acknowledged: [LeaseID: (at: UInt64, ttl: Int64)] = [:]
         var renewable: [LeaseID] = []
         var granted: Int64 = 0
         var revoked = 0
+
         for halfSecond in 0..<UInt64(4 * 3600 * 2 + 2) {
             let now = halfSecond * second / 2
             while granted < leases, UInt64(granted) * grantingTime / UInt64(leases) <= now {
@@ -30,6 +34,7 @@ import Testing
             if now < grantingTime, !renewable.isEmpty {
                 renew(lessor, &renewable, &acknowledged, &random, now)
             }
+
             var expired = lessor.expired(now: now)
             while !expired.isEmpty {
                 for id in expired {
@@ -45,6 +50,7 @@ import Testing
             }
             if now % (600 * second) == 0 { lessor.checkInvariants() }
         }
+
         #expect(revoked == leases)
         #expect(lessor.counters.leases == 0)
         #expect(lessor.counters.expired == UInt64(leases))
@@ -73,16 +79,20 @@ import Testing
         let lessor = Lessor()
         for id in 1...5000 { _ = try lessor.grant(id: LeaseID(Int64(id)), ttlSeconds: 2, now: 0) }
         #expect(lessor.expired(now: 1 << 62).isEmpty, "only the primary revokes")
+
         lessor.promote(now: 0, extend: 0)
         #expect(lessor.expired(now: 2 * second - 1).isEmpty)
+
         let start = 2 * second
         let first = lessor.expired(now: start)
         #expect(first == (1...16).map { LeaseID($0) }, "at most 16 pending, those with lower ids first")
         #expect(lessor.expired(now: start + 1).isEmpty)
+
         // Expired leases that were not revoked are returned again, and no others.
         #expect(lessor.expired(now: start + 3 * second - 1).isEmpty)
         #expect(lessor.expired(now: start + 3 * second) == first)
         #expect(throws: Never.self) { try lessor.renew(id: LeaseID(1), now: start) == .pending }
+
         // The revocations are applied as fast as they are returned: 1,000 a second.
         var pending = first
         var revoked = 0
@@ -105,14 +115,18 @@ import Testing
         let id = LeaseID(9)
         #expect(throws: LeaseError.notPrimary) { try lessor.timeToLive(id: id, now: 0) }
         #expect(throws: LeaseError.notPrimary) { try lessor.renew(id: id, now: 0) }
+
         lessor.promote(now: 0, extend: 0)
         #expect(throws: LeaseError.notFound) { try lessor.timeToLive(id: id, now: 0) }
         #expect(throws: LeaseError.notFound) { try lessor.renew(id: id, now: 0) }
+
         _ = try lessor.grant(id: id, ttlSeconds: 10, now: second)
         #expect(try lessor.timeToLive(id: id, now: second) == .init(grantedSeconds: 10, remainingSeconds: 10))
         #expect(try lessor.timeToLive(id: id, now: second + 1) == .init(grantedSeconds: 10, remainingSeconds: 9))
+
         #expect(try lessor.renew(id: id, now: 5 * second) == .renewed(ttlSeconds: 10))
         #expect(try lessor.timeToLive(id: id, now: 5 * second).remainingSeconds == 10)
+
         #expect(try lessor.timeToLive(id: id, now: 99 * second) == .init(grantedSeconds: 10, remainingSeconds: 0))
         #expect(try lessor.renew(id: id, now: 15 * second) == .pending, "it has run out: only the log decides now")
     }
@@ -134,6 +148,7 @@ import Testing
         _ = try lessor.grant(id: LeaseID(1), ttlSeconds: 5, now: 0)
         _ = try lessor.revoke(id: LeaseID(1))
         _ = try lessor.grant(id: LeaseID(1), ttlSeconds: 50, now: second)
+
         lessor.checkInvariants()
         #expect(lessor.expired(now: 50 * second).isEmpty)
         #expect(lessor.expired(now: 51 * second) == [LeaseID(1)])
@@ -151,14 +166,17 @@ import Testing
     }
 }
 
+/// Tests how checkpoints keep a lease's remaining time across restarts and changes of leader.
 @Suite struct LeaseCheckpointTests {
     @Test func leaderChangeRestartsInFullWithoutCheckpoint() throws {
         let lessor = Lessor()
         _ = try lessor.grant(id: LeaseID(1), ttlSeconds: 100, now: 0)
         lessor.promote(now: 50 * second, extend: second)
         #expect(try lessor.timeToLive(id: LeaseID(1), now: 50 * second).remainingSeconds == 101)
+
         lessor.demote()
         #expect(lessor.leases() == [LeaseID(1)])
+
         lessor.promote(now: 90 * second, extend: second)
         #expect(lessor.expired(now: 190 * second).isEmpty)
         #expect(lessor.expired(now: 191 * second) == [LeaseID(1)])
@@ -169,13 +187,16 @@ import Testing
         lessor.promote(now: 0, extend: 0)
         _ = try lessor.grant(id: LeaseID(1), ttlSeconds: 1000, now: 0)
         _ = try lessor.grant(id: LeaseID(2), ttlSeconds: 300, now: 0)
+
         #expect(lessor.checkpointsDue(now: 299 * second).isEmpty)
         #expect(lessor.checkpointsDue(now: 300 * second) == [LeaseCheckpoint(id: LeaseID(1), remainingSeconds: 700)])
         #expect(lessor.checkpoint(id: LeaseID(1), remainingSeconds: 700)?.remainingSeconds == 700)
         #expect(lessor.checkpointsDue(now: 301 * second).isEmpty)
+
         let next = lessor.checkpointsDue(now: 600 * second + 1)
         #expect(next == [LeaseCheckpoint(id: LeaseID(1), remainingSeconds: 400)])
         #expect(lessor.checkpointsDue(now: 901 * second).isEmpty, "99 s to go: not worth an entry")
+
         // A restart keeps the remaining time.
         let records = lessor.records().map { $0.encoded() }
         let restarted = Lessor()
@@ -191,15 +212,19 @@ import Testing
         lessor.promote(now: 0, extend: 0)
         _ = try lessor.grant(id: id, ttlSeconds: 1000, now: 0)
         #expect(lessor.checkpointsDue(now: 300 * second).count == 1)
-        // The revocation was proposed but not applied. It may be in the log already.
+
+        // The checkpoint was proposed but not applied. It may be in the log already.
         #expect(try lessor.renew(id: id, now: 310 * second) == .pending)
         #expect(try lessor.renew(id: id, now: 311 * second) == .pending)
+
         let withdrawal = LeaseCheckpoint(id: id, remainingSeconds: 0)
         #expect(lessor.checkpointsDue(now: 311 * second) == [withdrawal])
         #expect(lessor.checkpointsDue(now: 312 * second).isEmpty)
         #expect(lessor.checkpointsDue(now: 314 * second) == [withdrawal], "not applied: again")
+
         _ = lessor.checkpoint(id: id, remainingSeconds: 700)
         #expect(try lessor.renew(id: id, now: 315 * second) == .pending)
+
         #expect(lessor.checkpoint(id: id, remainingSeconds: 0)?.remainingSeconds == 0)
         #expect(try lessor.renew(id: id, now: 316 * second) == .renewed(ttlSeconds: 1000))
         #expect(lessor.checkpointsDue(now: 320 * second).isEmpty)
@@ -214,6 +239,7 @@ import Testing
             try cluster.step()
             if step % 20 == 0 { for member in cluster.members { member.checkInvariants() } }
         }
+
         #expect(cluster.renewals > 50)
         #expect(cluster.revocations > 5)
         #expect(cluster.checkpoints > 20)
@@ -297,6 +323,7 @@ struct LeaseCluster {
     mutating func restartFollower() throws {
         let member = random.next(in: 0..<3)
         guard member != leader else { return }
+
         let records = members[member].records().map { $0.encoded() }
         members[member] = Lessor(configuration: configuration)
         try members[member].restore(records)

@@ -6,7 +6,7 @@ import Testing
 let second: UInt64 = 1_000_000_000
 let seeds: [UInt64] = Array(1...12)
 
-/// Compares applied entries with a simple model: the same answers, the same keys in the same order, and the same
+/// Compares applied entries with a simple model: the same results, the same keys in the same order, and the same
 /// records.
 @Suite struct AppliedEntriesTests {
     struct Model {
@@ -29,6 +29,7 @@ let seeds: [UInt64] = Array(1...12)
         var model = Model()
         var now: UInt64 = 5
         if random.chance(oneIn: 2) { lessor.promote(now: now, extend: second) }
+
         for _ in 0..<1500 {
             now += UInt64(random.next(in: 0..<1000))
             let id = Int64(random.next(in: 0..<12))
@@ -51,11 +52,14 @@ let seeds: [UInt64] = Array(1...12)
             case 10 where random.chance(oneIn: 10): lessor.demote()
             default: #expect(lessor.keys(of: LeaseID(id)) == model.keys(id))
             }
+
             #expect(lessor.lease(of: key) == LeaseID(model.leaseOfKey[key] ?? 0))
             lessor.checkInvariants()
         }
+
         #expect(lessor.records() == model.records)
         #expect(Set(lessor.leases().map(\.rawValue)) == Set(model.ttl.keys))
+
         for _ in 0..<1000 { lessor.sweep() }
         #expect(lessor.counters.attachedKeys == model.leaseOfKey.count)
     }
@@ -63,13 +67,24 @@ let seeds: [UInt64] = Array(1...12)
     func grant(_ lessor: Lessor, _ model: inout Model, _ id: Int64, _ random: inout PRNG, _ now: UInt64) {
         let ttl = [-5, 0, 1, 2, 3, 60, 9_000_000_000, 9_000_000_001, Int64.max][random.next(in: 0..<9)]
         let expected: LeaseError? =
-            id == 0 ? .notFound : ttl > 9_000_000_000 ? .tooLarge : model.ttl[id] != nil ? .exists : nil
+            if id == 0 {
+                .notFound
+            } else if ttl > 9_000_000_000 {
+                .tooLarge
+            } else if model.ttl[id] != nil {
+                .exists
+            } else {
+                nil
+            }
+
         do throws(LeaseError) {
             let record = try lessor.grant(id: LeaseID(id), ttlSeconds: ttl, now: now)
             #expect(expected == nil)
             #expect(record == LeaseRecord(id: LeaseID(id), ttlSeconds: max(2, ttl)))
             model.ttl[id] = max(2, ttl)
-        } catch { #expect(error == expected) }
+        } catch {
+            #expect(error == expected)
+        }
     }
 
     func revoke(_ lessor: Lessor, _ model: inout Model, _ id: Int64) {
@@ -103,6 +118,7 @@ let seeds: [UInt64] = Array(1...12)
             #expect(record == nil)
             return
         }
+
         model.remaining[id] = max(0, min(ttl, remaining))
         #expect(record?.remainingSeconds == model.remaining[id])
     }
@@ -121,10 +137,12 @@ let seeds: [UInt64] = Array(1...12)
             _ = try forward.grant(id: LeaseID(Int64(id)), ttlSeconds: Int64(5 + id % 7), now: 0)
             _ = try backward.grant(id: LeaseID(Int64(501 - id)), ttlSeconds: Int64(5 + (501 - id) % 7), now: 0)
         }
+
         for lessor in [forward, backward] { lessor.promote(now: 0, extend: 0) }
         #expect(forward.leases() == backward.leases())
         #expect(forward.leases().first == LeaseID(7))
         #expect(forward.records() == backward.records())
+
         for time in 0..<20 {
             let expired = forward.expired(now: UInt64(time) * second)
             #expect(expired == backward.expired(now: UInt64(time) * second))
@@ -142,6 +160,7 @@ let seeds: [UInt64] = Array(1...12)
         var random = PRNG(seed: seed)
         let lessor = Lessor()
         _ = try lessor.grant(id: LeaseID(1), ttlSeconds: 5, now: 0)
+
         // The keys have few different bytes, including zeros. So they share long parts, and some are prefixes of
         // others.
         let parts = ["", "\0", "\0\0", "a", "b", "/registry/", "12345678", "default/"]
@@ -151,15 +170,18 @@ let seeds: [UInt64] = Array(1...12)
             keys.insert(Bytes(utf8: key))
         }
         for key in keys { try lessor.attach(key: key, to: LeaseID(1)) }
+
         #expect(lessor.keys(of: LeaseID(1)) == keys.sorted())
         #expect(try Array(lessor.revoke(id: LeaseID(1))) == keys.sorted())
     }
 }
 
+/// Tests the stored form of a lease.
 @Suite struct LeaseRecordTests {
     @Test func knownBytes() {
         let record = LeaseRecord(id: LeaseID(0x12), ttlSeconds: 300, remainingSeconds: 1)
         #expect(record.encoded().array == [0x08, 0x12, 0x10, 0xac, 0x02, 0x18, 0x01])
+
         let plain = LeaseRecord(id: LeaseID(-1), ttlSeconds: 2)
         #expect(plain.encoded().array == [0x08] + Array(repeating: 0xff, count: 9) + [0x01, 0x10, 0x02])
     }
@@ -173,10 +195,12 @@ let seeds: [UInt64] = Array(1...12)
             let record = LeaseRecord(id: LeaseID(id), ttlSeconds: ttl, remainingSeconds: remaining)
             let bytes = record.encoded().array
             #expect(try LeaseRecord(decoding: Bytes(bytes)) == record)
+
             // Unknown fields of every wire type are skipped.
             let unknown: [UInt8] =
                 [0x20, 0x05] + [0x29, 1, 2, 3, 4, 5, 6, 7, 8] + [0x32, 2, 9, 9] + [0x3d, 1, 2, 3, 4]
             #expect(try LeaseRecord(decoding: Bytes(unknown + bytes)) == record)
+
             // A damaged record is rejected or read as another lease. It never causes a trap.
             var damaged = bytes
             damaged[random.next(in: 0..<damaged.count)] = UInt8(truncatingIfNeeded: random.next())

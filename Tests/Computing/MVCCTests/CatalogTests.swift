@@ -48,7 +48,9 @@ import Testing
             return true
         }
         reader.end()
+
         try body()
+
         var transaction: OpaquePointer?
         try #require(mdb_txn_begin(backend.environment, nil, 0, &transaction) == 0)
         let table = try #require(backend.catalogTable)
@@ -69,18 +71,23 @@ import Testing
             try write(fixture, 500..<1200)
             if compacts { try fixture.compactAndSweep(400) }
         }
+
+        // Inspecting the file does not change it.
         let written = try directory.read("data")
         try directory.write(written, to: "inspected")
         _ = try reopen(try LMDBBackend.open(path: directory.path + "/inspected", options: .forTests), like: fixture)
         #expect(try directory.read("inspected") == written)
+
         let copy = try LMDBBackend.open(path: try directory.copy("data"), options: .deferring)
         let opening = try reopen(copy, like: fixture)
         #expect(opening.listedVersions == (compacts ? 0 : versions))
         #expect((opening.catalogFault != nil) == (compacts && listed > 0))
+
         var onFullDisk = PersistBatch()
         onFullDisk.extendsCatalog = false
         try copy.commit(onFullDisk)
         #expect(copy.catalog.isBehind)
+
         try copy.commit(PersistBatch())
         #expect(!copy.catalog.isBehind)
         #expect(try reopen(copy, like: fixture).scannedVersions == 0)
@@ -92,11 +99,14 @@ import Testing
         let backend = MemoryBackend()
         let fixture = try Fixture(backend)
         try write(fixture, 0..<800)
+
         backend.damageCatalog(&random)
         let crashed = backend.copy()
         #expect(try reopen(crashed, like: fixture).scannedVersions > 0)
+
         try crashed.commit(PersistBatch())
         #expect(try reopen(crashed, like: fixture).scannedVersions == 0)
+
         // The running store finds the damage when it removes records.
         try write(fixture, 0..<300)
         try fixture.compactAndSweep(fixture.store.currentRevision)
@@ -107,17 +117,21 @@ import Testing
         let directory = try TemporaryDirectory()
         let fixture = try Fixture(try LMDBBackend.open(path: directory.path + "/data", options: .forTests))
         try write(fixture, 0..<800)
+
         var bytes = try directory.read("data")
         // The values are small, so only the catalog has overflow pages.
         let page = try #require(stride(from: 0, to: bytes.count, by: 4096).first { bytes[$0 + 10] == 4 })
         bytes.replaceSubrange(page..<page + 4096, with: repeatElement(0, count: 4096))
         try directory.write(bytes, to: "damaged")
+
         let backend = try LMDBBackend.open(path: directory.path + "/damaged", options: .deferring)
         #expect(try reopen(backend, like: fixture).catalogFault?.hasSuffix("offset \(page)") == true)
+
         let survivor = try Fixture(backend)
         try write(survivor, 0..<100)
         try survivor.compactAndSweep(850)
-        #expect(try reopen(backend, like: survivor).isVerified && !backend.catalog.isBehind)
+        #expect(try reopen(backend, like: survivor).isVerified)
+        #expect(!backend.catalog.isBehind)
     }
 
     @Test func longKeysAreListedBySeveralCommits() throws {
@@ -126,8 +140,12 @@ import Testing
         for number in 0..<100 { try fixture.put(Bytes([UInt8](repeating: 7, count: 65_500 + number * 7 % 90)), "v") }
         let batch = try #require(fixture.store.nextBatch(maxBytes: .max))
         try backend.commit(batch)
+
         let opening = try reopen(backend.copy(), like: fixture)
-        #expect(backend.catalog.isBehind && opening.listedVersions > 0 && opening.scannedVersions > 0)
+        #expect(backend.catalog.isBehind)
+        #expect(opening.listedVersions > 0)
+        #expect(opening.scannedVersions > 0)
+
         try backend.commit(PersistBatch())
         #expect(try reopen(backend, like: fixture).listedVersions == 100)
     }
@@ -138,10 +156,13 @@ import Testing
         try fixture.put("key", "value", lease: LeaseID(9))
         try fixture.persistAll()
         #expect(backend.corrupt(Revision(main: 2), byte: 14))
+
         let reopened = try Fixture(backend, verifies: false)
         var leases: [LeaseID] = []
         try reopened.store.forEachLeasedKey { leases.append($1) }
-        #expect(leases == [LeaseID(9)] && !reopened.store.opening.isVerified)
+        #expect(leases == [LeaseID(9)])
+        #expect(!reopened.store.opening.isVerified)
+
         let reader = try reopened.store.makeReader()
         let damage = StoreError.corrupted(
             revision: Revision(main: 2), detail: "its checksum does not match", key: "\"key\"", file: "memory")
@@ -158,17 +179,22 @@ import Testing
         let store = try Store.open(backend: backend, options: options)
         let existing = { Self.content($0).compactMapValues(\.last).filter { !$0.value.isTombstone } }
         let expected = existing(store)
+
         try store.compact(to: store.currentRevision)
         store.entryApplied(index: store.appliedIndex.advanced(by: 1), term: Term(1))
         while let batch = store.nextBatch(maxBytes: 1) {
             try backend.commit(batch)
             store.persisted(batch)
+
             let crashed = try Store.open(backend: backend.copy())
-            #expect(existing(crashed) == expected && crashed.opening.scannedVersions == 0)
+            #expect(existing(crashed) == expected)
+            #expect(crashed.opening.scannedVersions == 0)
             #expect(crashed.numbers().sweptRevision < 0 || crashed.numbers().versions == expected.count)
             _ = store.sweepStep(maxKeys: 100)
         }
-        #expect(backend.commitCount > 40 && store.numbers().versions == expected.count)
+
+        #expect(backend.commitCount > 40)
+        #expect(store.numbers().versions == expected.count)
     }
 }
 

@@ -15,6 +15,7 @@ import Testing
     /// A POSIX thread that runs a closure.
     private final class Thread {
         private var id = pthread_t()
+
         private final class Box {
             let body: () -> Void
             init(_ body: @escaping () -> Void) { self.body = body }
@@ -59,6 +60,7 @@ import Testing
                         }
                     }
                 }
+
                 store.entryApplied(index: LogIndex(UInt64(round)), term: Term(1))
                 if round % 200 == 0 { try store.compact(to: store.currentRevision - 50) }
                 _ = store.sweepStep(maxKeys: 16)
@@ -66,6 +68,7 @@ import Testing
                 shared.fail("writer: \(error)")
             }
         }
+
         shared.isDone.store(true, ordering: .releasing)
     }
 
@@ -133,8 +136,10 @@ import Testing
             let events = try history(store, reader, after: max(store.currentRevision - 30, 1))
             if events.contains(where: { $0.events.count != 2 }) { shared.fail("a revision without its two events") }
         }
+
         var plan = try query.with { (query) throws(StoreError) in try reader.plan(query) }
         if plan.headerRevision < newest { shared.fail("the revision went back") }
+
         var rows = [UInt8](repeating: 0, count: plan.rowBytes)
         try rows.withUnsafeMutableBytes { rows in
             var done = 0
@@ -145,6 +150,7 @@ import Testing
                 done += count
             }
         }
+
         let values = try decode(rows)
         if Int64(values.count) != plan.count { shared.fail("\(values.count) rows of \(plan.count)") }
         for number in 0..<pairs where values["a\(100 + number)"] != values["b\(100 + number)"] {
@@ -181,6 +187,7 @@ import Testing
         options.tailBytesMax = 6000
         options.markBytesMin = 0
         let store = try Store.open(backend: backend, options: options)
+
         let shared = Shared()
         let threads = [
             Thread { Self.persist(store, shared) },
@@ -190,6 +197,7 @@ import Testing
             Thread { Self.write(store, shared, revisions: 4000) },
         ]
         for thread in threads { thread.join() }
+
         #expect(shared.failures.withLock { $0 } == [])
         #expect(shared.reads.load(ordering: .relaxed) > 0)
         #expect(store.currentRevision == 4001)

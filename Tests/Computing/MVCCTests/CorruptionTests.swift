@@ -7,7 +7,7 @@ import Testing
 @testable import MartletLMDBStore
 @testable import MartletMVCC
 
-/// Damaged and full disks: the store detects them, names the place, and never serves damaged data.
+/// Damaged and full disks: the store detects them, says where the damage is, and never serves damaged data.
 @Suite struct CorruptionTests {
     private static func filled(_ backend: any Backend) throws -> Fixture {
         let fixture = try Fixture(backend, tailBytesMax: 0)
@@ -32,6 +32,7 @@ import Testing
         let fixture = try Self.filled(backend)
         let reader = try fixture.store.makeReader()
         #expect(backend.corrupt(Revision(main: 40, sub: 0), byte: byte))
+
         #expect { try fixture.value(reader, "key38") } throws: { Self.isCorrupted(40)($0) }
         #expect { try Store.open(backend: backend) } throws: { Self.isCorrupted(40)($0) }
         #expect { try reader.hashKV(revision: 0) } throws: { Self.isCorrupted(40)($0) }
@@ -40,18 +41,21 @@ import Testing
         } throws: {
             Self.isCorrupted(40)($0)
         }
+
         var position: Revision?
         #expect {
             repeat { position = try reader.scrub(after: position, maxRecords: 10) } while position != nil
         } throws: {
             Self.isCorrupted(40)($0)
         }
+
         #expect(try fixture.value(reader, "key37") == "value-37-end", "others are served")
     }
 
     @Test func scrubbingASoundStoreReachesTheEnd() throws {
         let fixture = try Self.filled(MemoryBackend())
         let reader = try fixture.store.makeReader()
+
         var position = try reader.scrub(after: nil, maxRecords: 7)
         var steps = 1
         while let after = position {
@@ -68,11 +72,13 @@ import Testing
             let fixture = try Self.filled(try LMDBBackend.open(path: directory.path + "/data", options: .forTests))
             fixture.backend.close()
         }
+
         let sound = try directory.read("data")
         let content = Array("value-38-end".utf8)
         // The file may also have an older copy of the page. It is a free page, so its damage does no harm.
         let places = sound.indices.filter { sound[$0...].starts(with: content) }
         #expect(!places.isEmpty)
+
         let head = 5 + 2 + 5 + 2 + 2 + 2 + 2
         for offset in -(head + 5)..<content.count {
             var damaged = sound
@@ -93,8 +99,10 @@ import Testing
             let fixture = try Self.filled(try LMDBBackend.open(path: directory.path + "/data", options: .forTests))
             fixture.backend.close()
         }
+
         let sound = try directory.read("data")
         #expect(sound.count > 4 * 4096)
+
         for end in stride(from: 2 * 4096, to: sound.count / 2, by: 4096) {
             try directory.write(Array(sound[..<end]), to: "cut")
             #expect(throws: StoreError.self, "cut at \(end)") {
@@ -112,24 +120,27 @@ import Testing
             let fixture = try Self.filled(try LMDBBackend.open(path: path, options: .forTests))
             fixture.backend.close()
         }
+
         var bytes = try directory.read("damaged")
         let content = Array("value-38-end".utf8)
         for place in bytes.indices where bytes[place...].starts(with: content) { bytes[place] ^= 1 }
         try directory.write(bytes, to: "damaged")
+
         let backend = try LMDBBackend.open(path: path, options: .forTests)
         let words = "is damaged: record of revision 40.0, key \"key38\": its checksum does not match; "
         let reader = try backend.makeReader()
         try reader.begin()
         defer { reader.end() }
+
         let readings: [() throws -> Void] = [
             { _ = try Store.open(backend: backend) }, { _ = try reader.record(at: Revision(main: 40, sub: 0)) },
         ]
         for read in readings {
-            #expect { try read() } throws: { error in
-                let text = "\(error)"
-                return text.hasPrefix("the data file \(path) \(words)") && text.contains("or the file was changed")
-                    && !text.contains("\n")
-            }
+            let error = try #require(throws: (any Error).self) { try read() }
+            let text = "\(error)"
+            #expect(text.hasPrefix("the data file \(path) \(words)"))
+            #expect(text.contains("or the file was changed"))
+            #expect(!text.contains("\n"))
         }
     }
 
@@ -148,10 +159,12 @@ import Testing
             fixture.applied()
             try fixture.persistAll()
         }
+
         var bytes = try directory.read("data")
         let content = Array("some-alarm-state".utf8)
         for place in bytes.indices where bytes[place...].starts(with: content) { bytes[place] ^= 1 }
         try directory.write(bytes, to: "damaged")
+
         let damage = StoreError.corrupted(
             revision: nil, detail: "checksum of meta entry alarm does not match", file: directory.path + "/damaged")
         #expect(throws: damage) {
@@ -176,6 +189,7 @@ import Testing
         options.mapBytesMin = 1 << 16
         let backend = try LMDBBackend.open(path: directory.path + "/data", options: options)
         let fixture = try Fixture(backend)
+
         var failure: StoreError?
         while failure == nil {
             try fixture.put("key", Bytes([UInt8](repeating: 9, count: 10_000)))
@@ -188,9 +202,12 @@ import Testing
                 #expect(throws: StoreError.poisoned) { try backend.commit(batch) }
             }
         }
+
         #expect(failure == .mapFull)
         let persisted = fixture.store.numbers().persistedRevision
-        #expect(persisted > 40 && persisted == fixture.store.currentRevision - 1)
+        #expect(persisted > 40)
+        #expect(persisted == fixture.store.currentRevision - 1)
+
         let copy = try LMDBBackend.open(path: try directory.copy("data"), options: .forTests)
         let reopened = try Store.open(backend: copy)
         #expect(reopened.currentRevision == persisted)
@@ -202,6 +219,7 @@ import Testing
         let backend = try LMDBBackend.open(path: directory.path + "/data", options: .forTests)
         let fixture = try Fixture(backend, tailBytesMax: 0)
         let value = Bytes([UInt8](repeating: 9, count: 500))
+
         for round in 0..<40 {
             for number in 0..<200 { try fixture.put(Bytes(utf8: "key\(number)"), value) }
             try fixture.persistAll()
@@ -210,9 +228,11 @@ import Testing
             while fixture.store.sweepStep(maxKeys: 1000) != .idle { try fixture.persistAll() }
             #expect(fixture.store.numbers().versions == 200, "round \(round)")
         }
+
         let sizes = backend.sizes
         // 200 records of 550 bytes are live. 8,000 were written.
-        #expect(sizes.fileBytes < 1_500_000 && sizes.inUseBytes < 200_000)
+        #expect(sizes.fileBytes < 1_500_000)
+        #expect(sizes.inUseBytes < 200_000)
     }
 
     @Test func closedBackendsRefuse() throws {
@@ -222,8 +242,10 @@ import Testing
         {
             let fixture = try Self.filled(backend)
             let reader = try fixture.store.makeReader()
+
             backend.close()
             #expect(throws: StoreError.closed) { try fixture.value(reader, "key1") }
+
             try fixture.put("a", "b")
             let batch = try #require(fixture.store.nextBatch(maxBytes: 1000))
             #expect(throws: StoreError.closed) { try backend.commit(batch) }

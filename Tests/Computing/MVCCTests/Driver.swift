@@ -25,7 +25,9 @@ final class OpenPlan {
         guard case .success(let answer) = expected else { return nil }
         plan = try query.with { (query) throws(StoreError) in try reader.plan(query) }
         rest = answer.rows[...]
-        #expect(plan.rowBytes == rest.count && plan.count == answer.count && plan.more == answer.more)
+        #expect(plan.rowBytes == rest.count)
+        #expect(plan.count == answer.count)
+        #expect(plan.more == answer.more)
     }
 
     /// Writes one slice and compares it. Returns false at the end.
@@ -36,12 +38,18 @@ final class OpenPlan {
             #expect(rest.isEmpty)
             return false
         }
+
         var slice = [UInt8](repeating: 0, count: count)
         var failure: StoreError?
         slice.withUnsafeMutableBytes { bytes in
-            do throws(StoreError) { try plan.writeSlice(into: bytes) } catch { failure = error }
+            do throws(StoreError) {
+                try plan.writeSlice(into: bytes)
+            } catch {
+                failure = error
+            }
         }
         if let failure { throw failure }
+
         #expect(rest.prefix(count).elementsEqual(slice))
         rest = rest.dropFirst(count)
         return true
@@ -99,10 +107,12 @@ struct Driver {
         query.end = random.chance(oneIn: 4) ? Bytes([0]) : end(after: query.key)
         if random.chance(oneIn: 2) { query.revision = Int64(random.next(in: -1..<Int(newest) + 3)) }
         if random.chance(oneIn: 3) { query.limit = Int64(random.next(in: -1..<12)) }
+
         query.keysOnly = random.chance(oneIn: 5)
         query.countOnly = random.chance(oneIn: 8)
         query.order = [.none, .none, .ascend, .descend][random.next(in: 0..<4)]
         query.target = [.key, .key, .key, .version, .create, .mod, .value][random.next(in: 0..<7)]
+
         if random.chance(oneIn: 6) { query.minMod = Int64(random.next(in: 0..<Int(newest) + 2)) }
         if random.chance(oneIn: 6) { query.maxMod = Int64(random.next(in: 0..<Int(newest) + 2)) }
         if random.chance(oneIn: 8) { query.minCreate = Int64(random.next(in: 0..<Int(newest) + 2)) }
@@ -142,7 +152,7 @@ struct Driver {
         try apply(.transaction(operations), isReplay: false)
     }
 
-    /// Applies a command to the store. Unless it is a replay, also applies it to the model and compares every answer.
+    /// Applies a command to the store. Unless it is a replay, also applies it to the model and compares every result.
     mutating func apply(_ command: Command, isReplay: Bool) throws {
         switch command {
         case .transaction(let operations):
@@ -163,6 +173,7 @@ struct Driver {
             store.setMeta(key, value)
             if !isReplay { meta[key] = value }
         }
+
         store.entryApplied(index: store.appliedIndex.advanced(by: 1), term: Term(3))
         let index = Int(store.appliedIndex.rawValue)
         if isReplay {
@@ -195,6 +206,7 @@ struct Driver {
         var sub: UInt32 = 0
         var model = self.model
         var promises: [Promise] = []
+
         try store.write { (transaction) throws(StoreError) in
             for operation in operations {
                 let newest = sub > 0 ? main : main - 1
@@ -206,12 +218,15 @@ struct Driver {
                     let replaced = try withPointers(key, value) { (key, value) throws(StoreError) in
                         try transaction.put(key: key, value: value, lease: lease)
                     }
-                    #expect(replaced?.version == old?.version && replaced?.modRevision == old?.revision.main)
+                    #expect(replaced?.version == old?.version)
+                    #expect(replaced?.modRevision == old?.revision.main)
                     #expect(replaced.map(\.hasLease) == old.map { $0.lease != .none })
+
                     model.put(key, value, lease, at: Revision(main: main, sub: sub))
                     sub += 1
                     let now = key.withUnsafeBytes { transaction.current($0) }
-                    #expect(now?.version == (old?.version ?? 0) + 1 && now?.modRevision == main)
+                    #expect(now?.version == (old?.version ?? 0) + 1)
+                    #expect(now?.modRevision == main)
                     #expect(now?.hasLease == (lease != .none))
                 case .delete(let key, let end):
                     let doomed = model.keys(ModelQuery(key: key, end: end), at: main)
@@ -220,6 +235,7 @@ struct Driver {
                         try transaction.deleteRange(key: key, end: end)
                     }
                     #expect(result.deleted == doomed.count)
+
                     let leased = doomed.filter { model.live($0, at: main)!.lease != .none }
                     let isLarge = doomed.count >= options.largeDeletionKeysMin
                     #expect(Array(result.leased) == (isLarge && !leased.isEmpty ? doomed : leased))
@@ -235,6 +251,7 @@ struct Driver {
                 }
             }
         }
+
         if sub > 0 { model.current = main }
         self.model = model
         keep(promises)
@@ -248,9 +265,14 @@ struct Driver {
             var rows = [UInt8](repeating: 0, count: plan.rowBytes)
             var failure: StoreError?
             rows.withUnsafeMutableBytes { bytes in
-                do throws(StoreError) { try plan.writeAll(into: bytes) } catch { failure = error }
+                do throws(StoreError) {
+                    try plan.writeAll(into: bytes)
+                } catch {
+                    failure = error
+                }
             }
             if let failure { throw failure }
+
             return .success(
                 ModelAnswer(
                     queryRevision: plan.queryRevision, headerRevision: plan.headerRevision, count: plan.count,
@@ -279,6 +301,7 @@ struct Driver {
             }
             return
         }
+
         for index in plans.indices.reversed() {
             let isOpen = try plans[index].advance(maxBytes: random.next(in: 1..<600))
             if !isOpen || random.chance(oneIn: 12) { plans.remove(at: index) }
@@ -318,6 +341,7 @@ struct Driver {
         // The hash of a compacted revision stays the same.
         let known = model.hashes.last { $0.hashRevision == revision }
         #expect(found == known ?? model.hashKV(revision))
+
         // Revision 0 stands for the current one.
         if let known = model.hashes.suffix(10).first(where: { $0.hashRevision > 0 }) {
             #expect(try reader.hashKV(revision: known.hashRevision) == known)
@@ -328,12 +352,13 @@ struct Driver {
     mutating func watch() throws {
         var after = Int64(random.next(in: Int(max(model.compact - 1, 0))..<Int(model.current) + 1))
         let expected = model.events(after: after, through: model.current)
+
         var found: [RevisionEvents] = []
         var hasPrevious = 0
         while after < model.current {
             if let events = store.tailEvents(after: after, through: model.current, maxBytes: random.next(in: 1..<5000))
             {
-                #expect(!events.isEmpty && events[0].main == after + 1)
+                #expect(events.first?.main == after + 1)
                 found += events
                 after = events.last!.main
             } else {
@@ -346,6 +371,7 @@ struct Driver {
                 after = history.through
             }
         }
+
         // At and below the compact revision only the visible records must remain.
         let above = expected.filter { $0.main > model.compact }
         let foundAbove = found.filter { $0.main > model.compact }
@@ -359,6 +385,7 @@ struct Driver {
         for (entry, wanted) in zip(foundAbove.prefix(hasPrevious), above) where found.count == foundAbove.count {
             #expect(entry.events.map(\.previous) == wanted.previous)
         }
+
         // A tombstone at the compact revision itself is still delivered (etcd #19179).
         let atCompact = expected.first { $0.main == model.compact }
         #expect(found.first { $0.main == model.compact }?.events.map(\.record) == atCompact?.records)
@@ -372,13 +399,16 @@ struct Driver {
         let everything = ModelQuery(key: Bytes([0]), end: Bytes([0]))
         let keys = model.keys(everything, at: model.current)
         #expect(numbers.keys == keys.count)
-        #expect(numbers.currentRevision == model.current && numbers.compactRevision == model.compact)
+        #expect(numbers.currentRevision == model.current)
+        #expect(numbers.compactRevision == model.compact)
+
         if numbers.sweptRevision == model.compact {
             let stored = model.stored()
             #expect(numbers.versions == stored.count)
             let bytes = stored.reduce(0) { $0 + $1.version.record($1.key).count + Store.versionOverheadBytes }
             let metaBytes = meta.reduce(0) { $0 + $1.key.count + $1.value.count + Store.versionOverheadBytes }
-            #expect(numbers.liveBytes == bytes + metaBytes && numbers.metaBytes == metaBytes)
+            #expect(numbers.liveBytes == bytes + metaBytes)
+            #expect(numbers.metaBytes == metaBytes)
         }
     }
 
@@ -405,7 +435,9 @@ struct Driver {
         promises = []
         store = try Store.open(backend: backend, options: options)
         reader = try store.makeReader()
-        #expect(store.opening.scannedVersions == 0 && store.opening.catalogFault == nil)
+        #expect(store.opening.scannedVersions == 0)
+        #expect(store.opening.catalogFault == nil)
+
         // Only replayed compactions are hashed again.
         model.hashes.removeAll { $0.hashRevision <= store.compactRevision }
         let applied = Int(store.appliedIndex.rawValue)
@@ -413,6 +445,7 @@ struct Driver {
             #expect(store.stateHash == hashes[applied - 1])
             #expect(store.appliedTerm == Term(3))
         }
+
         for command in commands[applied...] { try apply(command, isReplay: true) }
         #expect(store.currentRevision == model.current)
         #expect(store.metaEntries(prefix: Bytes()).map(\.key) == meta.keys.sorted())
@@ -423,6 +456,7 @@ struct Driver {
     func checkLeases() throws {
         var found: [Bytes: LeaseID] = [:]
         try store.forEachLeasedKey { found[Bytes(copying: $0)] = $1 }
+
         let everything = ModelQuery(key: Bytes([0]), end: Bytes([0]))
         var expected: [Bytes: LeaseID] = [:]
         for key in model.keys(everything, at: model.current) {

@@ -12,9 +12,11 @@ import Testing
     /// A store with more keys than a brief read may visit, all of them only in the backend.
     init() throws {
         var options = StoreOptions()
-        (options.tailBytesKept, options.cacheBytesMax) = (0, 10_000)
+        options.tailBytesKept = 0
+        options.cacheBytesMax = 10_000
         let backend = MemoryBackend()
         store = try Store.open(backend: backend, options: options)
+
         try store.write { (transaction) throws(StoreError) in
             for number in 0...ReaderScope.briefKeysMax {
                 try Self.key(number).withUnsafeBytes { (key) throws(StoreError) in
@@ -23,10 +25,13 @@ import Testing
             }
         }
         store.entryApplied(index: LogIndex(1), term: Term(1))
+
         let batch = try #require(store.nextBatch(maxBytes: .max))
         try backend.commit(batch)
         store.persisted(batch)
-        (brief, disk) = (store.makeMemoryReader(isBrief: true), try store.makeReader())
+
+        brief = store.makeMemoryReader(isBrief: true)
+        disk = try store.makeReader()
     }
 
     private static func key(_ number: Int) -> Bytes { Bytes(utf8: "k\(number + 10_000)") }
@@ -42,10 +47,12 @@ import Testing
 
     /// Reads all rows as an event loop does. Also returns the number of fetches.
     private func read(_ plan: consuming RangePlan) throws -> (rows: [UInt8], fetches: Int) {
-        var (rows, fetches) = ([UInt8](), 0)
+        var rows = [UInt8]()
+        var fetches = 0
         while true {
             let count = plan.prepareSlice(maxBytes: 5000)
             if count == 0 { return (rows, fetches) }
+
             if let missing = plan.missingRecords() {
                 plan.supply(try disk.fetch(missing))
                 fetches += 1
@@ -58,8 +65,10 @@ import Testing
 
     @Test func cacheKeepsRecentRecordsWithinItsSize() throws {
         #expect(try [fetches(4000), fetches(4000)] == [1, 0])
+
         _ = try read(try plan(brief))
         #expect(try fetches(4000) == 0, "a long list has displaced a record")
+
         for number in 1000..<1100 { #expect(try fetches(number) == 1) }
         #expect(try [fetches(1099), fetches(4000)] == [0, 1])
     }
@@ -71,11 +80,13 @@ import Testing
             try plan(reader) { ($0.target, $0.order) = (target, .descend) }
         }
         #expect(throws: StoreError.wouldBlock(needed: .memory)) { _ = try sorted(brief) }
+
         var helper = store.makeMemoryReader(isBrief: false)
         if target == .value {
             #expect(throws: StoreError.wouldBlock(needed: .disk)) { _ = try helper.movedPlan(sorted) }
             helper = disk
         }
+
         var direct = try sorted(disk)
         let expected = try Bytes(count: direct.rowBytes) { try direct.writeAll(into: $0) }
         #expect(try read(try helper.movedPlan(sorted).take()).rows == expected.array)

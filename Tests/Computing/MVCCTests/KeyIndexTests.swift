@@ -64,6 +64,7 @@ import Testing
         var main: Int64 = 1
         var compacted: Int64 = 0
         let shape = seed % 4
+
         for step in 0..<1500 {
             let key = Self.key(&random, shape: shape)
             main += 1
@@ -75,6 +76,7 @@ import Testing
                 ? KeyVersion.tombstone(main: main, sub: 0, recordBytes: bytes)
                 : KeyVersion(main: main, sub: 0, createRevision: main, version: 1, hasLease: false, recordBytes: bytes)
             expected.versions[key, default: []].append(version)
+
             index.checkInvariants()
             if step % 7 == 0 { Self.compare(index, expected, &random, shape, compacted...main) }
             if random.chance(oneIn: 90) {
@@ -85,6 +87,7 @@ import Testing
                 Self.compare(index, expected, &random, shape, compacted...main)
             }
         }
+
         // Removes all keys again.
         for key in expected.keys(Bytes(), nil, at: main) {
             main += 1
@@ -92,7 +95,9 @@ import Testing
         }
         _ = Self.sweep(&index, &path, to: main + 1)
         index.checkInvariants()
-        #expect(index.entryCount == 0 && index.versionCount == 0 && index.recordBytes == 0)
+        #expect(index.entryCount == 0)
+        #expect(index.versionCount == 0)
+        #expect(index.recordBytes == 0)
         #expect(index.root.isLeaf)
     }
 
@@ -103,6 +108,7 @@ import Testing
             cursor = Array(path.leaf.key(path.leaf.count - 1)) + [0]
             index.trimLeaf(path, to: revision, &removed)
         }
+
         let mains = Set(removed.map(\.main))
         #expect(mains.count == removed.count)
         return mains
@@ -116,9 +122,11 @@ import Testing
         var start = random.chance(oneIn: 3) ? Bytes() : key(&random, shape: shape)
         var end: Bytes? = random.chance(oneIn: 3) ? nil : key(&random, shape: shape)
         if let upper = end, upper < start { (start, end) = (upper, start) }
+
         let keys = expected.keys(start, end, at: revision)
         let limit = random.chance(oneIn: 2) ? Int.max : random.next(in: 1..<20)
         let leaves = random.next(in: 1..<4)
+
         withSpan(start, end) { span in
             var tally = RangeTally(rowsMax: limit, leavesMax: leaves)
             index.count(span, at: ReadPoint(revision), &tally)
@@ -130,6 +138,7 @@ import Testing
             #expect(tally.keys == keys.count)
             let bytes = keys.prefix(limit).reduce(0) { $0 + expected.live($1, at: revision)!.rowBytes }
             #expect(tally.rowBytes == bytes)
+
             for descending in [false, true] {
                 var seen: [Bytes] = []
                 _ = index.scan(span, descending: descending, entriesMax: .max) { entry in
@@ -139,6 +148,7 @@ import Testing
                 #expect(seen == (descending ? keys.reversed() : keys))
             }
         }
+
         for key in keys.prefix(3) {
             let found = key.withUnsafeBytes { index.find($0)?.pointee.live(at: revision) }
             #expect(found == expected.live(key, at: revision))
@@ -160,6 +170,7 @@ import Testing
         var path = IndexPath()
         var alive: Set<Bytes> = []
         var main: Int64 = 1
+
         for phase in 0..<4 {
             for _ in 0..<12_000 {
                 main += 1
@@ -171,10 +182,13 @@ import Testing
             }
             index.checkInvariants()
             #expect(index.root.pointee.level == 2)
+
             _ = Self.sweep(&index, &path, to: main + 1)
             index.checkInvariants()
-            #expect(index.entryCount == alive.count && index.totals.liveKeys == alive.count)
+            #expect(index.entryCount == alive.count)
+            #expect(index.totals.liveKeys == alive.count)
         }
+
         for key in alive.sorted() {
             main += 1
             Self.add(&index, &path, key, main: main, isDelete: true, bytes: 40)
@@ -183,7 +197,8 @@ import Testing
         }
         _ = Self.sweep(&index, &path, to: main + 1)
         index.checkInvariants()
-        #expect(index.entryCount == 0 && index.root.isLeaf)
+        #expect(index.entryCount == 0)
+        #expect(index.root.isLeaf)
     }
 
     /// Ascending keys fill the leaves completely, and all of them can be found.
@@ -195,6 +210,7 @@ import Testing
             Self.add(&index, &path, key, main: Int64(number + 2), isDelete: false, bytes: 50)
         }
         index.checkInvariants()
+
         var leaves = 0
         var leaf: IndexNodePointer? = index.leafFor(UnsafeRawBufferPointer(start: nil, count: 0))
         while let node = leaf {
@@ -214,6 +230,7 @@ import Testing
             let number = order == "random" ? random.next() : UInt64(regular)
             Self.add(&index, &path, Bytes(utf8: number.hex(width: 40)), main: Int64(main), isDelete: false, bytes: 9)
         }
+
         index.checkInvariants()
         #expect(index.pool.usedBytes / index.entryCount < 95)
     }
@@ -225,6 +242,7 @@ import Testing
         let keys = (0..<count).map { _ in Self.key(&random, shape: shape) }
         let sorted = keys.sorted()
         #expect(Array(DeletedKeys(sorting: Set(keys))) == Set(keys).sorted())
+
         var index = KeyIndex()
         var path = IndexPath()
         var expected = Expected()
@@ -235,13 +253,16 @@ import Testing
             expected.versions[key, default: []].append(version)
             return version
         }
+
         for key in sorted { key.withUnsafeBytes { _ = index.load(version(of: key), $0) } }
         index.finishLoading()
         index.checkInvariants()
+
         for _ in 0..<1000 {
             let key = Self.key(&random, shape: shape)
             key.withUnsafeBytes { index.add(version(of: key), $0, &path) }
         }
+
         Self.compare(index, expected, &random, shape, 1...main)
         #expect(Self.sweep(&index, &path, to: main) == expected.trim(to: main))
         index.checkInvariants()
@@ -253,6 +274,7 @@ import Testing
         func number(_ bits: Int) -> Int {
             random.chance(oneIn: 3) ? 1 << random.next(in: 1..<bits) - random.next(in: 0..<2) : 1
         }
+
         var pool = IndexPool()
         for _ in 0..<5000 {
             var main: Int64 = 1 << 61
@@ -263,6 +285,7 @@ import Testing
                     main: main, sub: UInt32(number(32)), createRevision: main - Int64(number(60)),
                     version: Int64(number(63)), hasLease: number(9) > 1, recordBytes: number(32))
             }[...]
+
             var expected = [versions.removeFirst()]
             var entry = Bytes(utf8: "key").withUnsafeBytes { KeyEntry(copying: $0, expected[0], &pool) }
             for version in versions {
@@ -271,10 +294,12 @@ import Testing
                 let dropped = random.next(in: 0..<expected.count)
                 entry.dropOldest(dropped, &pool)
                 expected.removeFirst(dropped)
-                #expect(entry.versions == expected && entry.hasLease == version.hasLease)
+                #expect(entry.versions == expected)
+                #expect(entry.hasLease == version.hasLease)
             }
             entry.free { pool.deallocate($0, $1) }
         }
+
         #expect(pool.usedBytes < 1000)
     }
 
@@ -283,6 +308,7 @@ import Testing
         var path = IndexPath()
         let key: Bytes = "only"
         for main in 2..<200 { Self.add(&index, &path, key, main: Int64(main), isDelete: false, bytes: main) }
+
         for revision in stride(from: Int64(1), to: 200, by: 13) {
             _ = Self.sweep(&index, &path, to: revision)
             index.checkInvariants()

@@ -22,6 +22,7 @@ import Testing
         options.largeDeletionKeysMin = keys
         let fixture = try Fixture(options: options)
         for number in 1000..<6000 { try fixture.put(Self.key(number), "v", lease: LeaseID(1)) }
+
         var leased = DeletedKeys()
         try fixture.store.write { (transaction) throws(StoreError) in
             for (start, end) in [("2", "5"), ("1", "3")] as [(Bytes, Bytes)] {
@@ -33,17 +34,21 @@ import Testing
             }
         }
         fixture.applied()
+
         let reader = try fixture.store.makeReader()
-        #expect(try fixture.value(reader, "5") == "2" && fixture.value(reader, "3") == "1")
+        #expect(try fixture.value(reader, "5") == "2")
+        #expect(try fixture.value(reader, "3") == "1")
         let revisions = try #require(fixture.store.tailEvents(after: 5001, through: .max, maxBytes: 1))
         let outcome = Outcome(
             stateHash: fixture.store.stateHash, hash: try reader.hashKV(revision: 0), revisions: revisions)
+
         if sweeps {
             try fixture.put("later", "v")
             try fixture.compactAndSweep(fixture.store.currentRevision)
             // New keys reuse the memory of the deleted ones.
             for number in 6000..<9000 { try fixture.put(Self.key(number), "v") }
         }
+
         fixture.store.withState { $0.index.checkInvariants() }
         return (outcome, leased)
     }
@@ -53,15 +58,18 @@ import Testing
         let fixture = try Fixture(options: StoreOptions())
         var left = Set((1000..<4000).map(Self.key))
         for key in left.sorted() { try fixture.put(key, "v") }
+
         for step in [200, 2] {
             let keys = Set(stride(from: 0, to: 9000, by: step).map(Self.key))
             let before = fixture.store.currentRevision
             try fixture.store.write { (transaction) throws(StoreError) in
                 try transaction.delete(DeletedKeys(sorting: keys))
             }
+
             let events = try #require(fixture.store.tailEvents(after: before, through: .max, maxBytes: 1))[0].events
             let deleted = events.map { event in event.withKey { Bytes(copying: $0) } }
             #expect(deleted == left.intersection(keys).sorted())
+
             left.subtract(keys)
             #expect(fixture.store.numbers().keys == left.count)
             fixture.store.withState { $0.index.checkInvariants() }
@@ -72,9 +80,15 @@ import Testing
     func equalsAnOrdinaryDeletion(sweeps: Bool) throws {
         let (large, leased) = try run(largeFrom: 100, sweeps: sweeps)
         let (ordinary, expected) = try run(largeFrom: .max, sweeps: false)
-        #expect(large == ordinary && large.revisions[0].deletions?.count == 2)
-        #expect(Array(leased) == Array(expected) && expected.allSatisfy { leased.contains($0) })
-        #expect(!leased.contains("0") && !leased.contains("15") && !leased.contains("2"))
+
+        #expect(large == ordinary)
+        #expect(large.revisions[0].deletions?.count == 2)
+        #expect(Array(leased) == Array(expected))
+        #expect(expected.allSatisfy { leased.contains($0) })
+        #expect(!leased.contains("0"))
+        #expect(!leased.contains("15"))
+        #expect(!leased.contains("2"))
+
         for sub in [0, 1, 700, 3001, 3002, 3500, 4005] as [UInt32] {
             let slices = [large, ordinary].map { $0.revisions[0].slice(from: sub, maxEvents: 600) }
             #expect(slices[0] == slices[1])

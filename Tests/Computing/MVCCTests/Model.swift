@@ -107,15 +107,17 @@ struct Model {
             ModelVersion(revision: revision, isTombstone: true, create: 0, version: 0, value: Bytes(), lease: .none))
     }
 
-    /// Answers a range request with the same steps as etcd's `executeRange`. `newest` is the current revision.
+    /// Serves a range request with the same steps as etcd's `executeRange`. `newest` is the current revision.
     func range(_ query: ModelQuery, newest: Int64) -> Result<ModelAnswer, StoreError> {
         if query.revision > newest { return .failure(.futureRevision(currentRevision: newest)) }
         let revision = query.revision <= 0 ? newest : query.revision
         if revision < compact { return .failure(.compacted(compactRevision: compact)) }
+
         let all = keys(query, at: revision)
         var answer = ModelAnswer(
             queryRevision: revision, headerRevision: newest, count: Int64(all.count), more: false, rows: [])
         if query.countOnly { return .success(answer) }
+
         var rows = all.map { (key: $0, version: live($0, at: revision)!) }
         let hasFilters = query.minMod != 0 || query.maxMod != 0 || query.minCreate != 0 || query.maxCreate != 0
         let isDefaultOrder = query.order == .none || (query.target == .key && query.order == .ascend)
@@ -124,16 +126,18 @@ struct Model {
         if query.minMod != 0 { rows.removeAll { $0.version.revision.main < query.minMod } }
         if query.maxCreate != 0 { rows.removeAll { $0.version.create > query.maxCreate } }
         if query.minCreate != 0 { rows.removeAll { $0.version.create < query.minCreate } }
+
         sort(&rows, query)
         if query.limit > 0, rows.count > Int(query.limit) {
             rows.removeLast(rows.count - Int(query.limit))
             answer.more = true
         }
+
         for row in rows {
             var version = row.version
             if query.keysOnly {
                 version.value = Bytes()
-                // etcd answers from its index, which has no leases, unless it sorts by value.
+                // etcd responds from its index, which has no leases, unless it sorts by value.
                 if query.target != .value { version.lease = .none }
             }
             Self.appendRow(version.record(row.key), field: 2, to: &answer.rows)
@@ -143,6 +147,7 @@ struct Model {
 
     private func sort(_ rows: inout [(key: Bytes, version: ModelVersion)], _ query: ModelQuery) {
         if query.order == .none, query.target == .key { return }
+
         func ascending(_ a: ModelVersion, _ b: ModelVersion, _ x: Bytes, _ y: Bytes) -> Bool {
             switch query.target {
             case .key: x < y
@@ -152,6 +157,7 @@ struct Model {
             case .value: a.value < b.value
             }
         }
+
         // The sort is stable, so equal rows stay in the order of their keys.
         let indexed = rows.enumerated().map { ($0.offset, $0.element) }
         let sorted = indexed.sorted { p, q in
@@ -185,17 +191,20 @@ struct Model {
         for key in histories.keys {
             if let seen = live(key, at: revision) { keep.insert(seen.revision) }
         }
+
         var bytes = Array("key".utf8)
         for (key, version) in stored() {
             if version.revision.main > revision { continue }
             if version.revision.main <= compact, !keep.isEmpty, !keep.contains(version.revision) { continue }
             if version.revision.main == compact, version.isTombstone { continue }
+
             withUnsafeBytes(of: version.revision.main.bigEndian) { bytes.append(contentsOf: $0) }
             bytes.append(UInt8(ascii: "_"))
             withUnsafeBytes(of: Int64(version.revision.sub).bigEndian) { bytes.append(contentsOf: $0) }
             if version.isTombstone { bytes.append(UInt8(ascii: "t")) }
             bytes.append(contentsOf: version.record(key).array)
         }
+
         let hash = bytes.withUnsafeBytes { CRC32C.checksum($0) }
         return KeyValueHash(hash: hash, compactRevision: compact, hashRevision: revision)
     }
@@ -233,6 +242,7 @@ struct Model {
             }
         }
         found.sort { $0.revision < $1.revision }
+
         var result: [(main: Int64, records: [Bytes], previous: [Bytes?])] = []
         for event in found {
             if result.last?.main != event.revision.main { result.append((event.revision.main, [], [])) }

@@ -29,6 +29,7 @@ import Testing
         directory = try TemporaryDirectory()
         let fixture = try Fixture(
             try LMDBBackend.open(path: directory.path + "/data", options: .forTests), tailBytesMax: 0)
+
         var former: [UInt8] = []
         for round in 0..<12 {
             for number in 0..<60 {
@@ -37,6 +38,7 @@ import Testing
                 let value = Bytes([UInt8](repeating: UInt8(1 + round), count: count))
                 try fixture.put(Bytes(utf8: "key\(number % 37)"), value)
             }
+
             // The compaction frees pages, which are then used again.
             if round % 3 == 2 {
                 try fixture.compact(fixture.store.currentRevision - 20)
@@ -45,6 +47,7 @@ import Testing
             try fixture.persistAll()
             if round == 8 { former = try directory.read("data") }
         }
+
         expected = try Self.state(fixture)
         fixture.backend.close()
         sound = try directory.read("data")
@@ -62,16 +65,19 @@ import Testing
     private func use(_ bytes: [UInt8], _ what: String, defers: Bool = false) throws -> State? {
         try directory.write(bytes, to: "damaged")
         let path = directory.path + "/damaged"
+
         do {
             let backend = try LMDBBackend.open(path: path, options: defers ? .deferring : .forTests)
             defer { backend.close() }
             let fixture = try Fixture(backend, tailBytesMax: 0)
             let state = try Self.state(fixture)
+
             for number in 0..<20 {
                 try fixture.put(Bytes(utf8: "new\(number)"), Bytes([UInt8](repeating: 7, count: 700)))
                 if number % 5 == 0 { try fixture.persistAll() }
             }
             try fixture.persistAll()
+
             let reader = try fixture.store.makeReader()
             for number in 0..<37 { #expect(try fixture.value(reader, Bytes(utf8: "key\(number)")) != nil) }
             return state
@@ -91,6 +97,7 @@ import Testing
         var random = PRNG(seed: seed)
         let pages = sound.count / Self.pageBytes
         var refused = 0
+
         for round in 0..<60 {
             var bytes = sound
             let page = random.next(in: 0..<pages)
@@ -120,6 +127,7 @@ import Testing
                 what += " as it was"
                 bytes.replaceSubrange(place, with: former[place])
             }
+
             guard let state = try use(bytes, what, defers: seed % 2 == 0) else {
                 refused += 1
                 continue
@@ -127,6 +135,7 @@ import Testing
             // The older root leads to the previous commit. The log is then applied again from there.
             #expect(state == expected || state.applied < expected.applied, "round \(round): \(what)")
         }
+
         #expect(refused > 5)
     }
 

@@ -24,6 +24,7 @@ import Testing
         let fixture = try Fixture(try LMDBBackend.open(path: directory.path + "/data", options: .forTests))
         for number in 0..<Self.count { try fixture.put(Bytes(utf8: "key\(number % 1000)"), Self.value(number)) }
         try fixture.persistAll()
+
         let sound = try directory.read("data")
         self.sound = sound
         pages = [1, 2, 4].map { kind in stride(from: 0, to: sound.count, by: 4096).filter { sound[$0 + 10] == kind } }
@@ -35,11 +36,13 @@ import Testing
     private func findsDamageLate(_ bytes: [UInt8], _ use: Use) throws -> Bool {
         try directory.write(bytes, to: "damaged")
         let path = directory.path + "/damaged"
+
         var isOpen = false
         do {
             let backend = try LMDBBackend.open(path: path, options: .deferring)
             let fixture = try Fixture(backend, tailBytesMax: 0, verifies: false)
             isOpen = true
+
             try run(use, fixture)
             _ = try fixture.store.makeReader().scrub(after: nil, maxRecords: .max)
             #expect(!backend.pages.isPending)
@@ -76,6 +79,7 @@ import Testing
     @Test(arguments: Use.allCases)
     func damagedPages(use: Use) throws {
         #expect(try !findsDamageLate(sound, use))
+
         var random = PRNG(seed: 1)
         var late = 0
         for round in 0..<45 {
@@ -84,6 +88,7 @@ import Testing
             bytes[page + random.next(in: 0..<24)] ^= UInt8(1 << random.next(in: 0..<8))
             if try findsDamageLate(bytes, use) { late += 1 }
         }
+
         #expect(late > 10)
     }
 

@@ -22,10 +22,14 @@ struct Promise {
                 return try reader.plan(query)
             }
         }
-        guard case .success(let found) = answer else { return #expect(Bool(false), "\(query): \(answer)") }
-        #expect(
-            found.rows == expected.rows && found.count == expected.count && found.more == expected.more,
-            "\(query) at \(point)")
+        guard case .success(let found) = answer else {
+            Issue.record("\(query): \(answer)")
+            return
+        }
+
+        #expect(found.rows == expected.rows, "\(query) at \(point)")
+        #expect(found.count == expected.count, "\(query) at \(point)")
+        #expect(found.more == expected.more, "\(query) at \(point)")
     }
 }
 
@@ -36,6 +40,7 @@ extension Driver {
             promise.pin = store.pinHistory(promise.point.wholeRevision)
             self.promises.append(promise)
         }
+
         while !self.promises.isEmpty, self.promises.count > 20 || random.chance(oneIn: 2) {
             self.promises.remove(at: random.next(in: 0..<self.promises.count)).check(reader)
         }

@@ -6,6 +6,7 @@ import Testing
 @testable import MartletLMDBStore
 @testable import MartletMVCC
 
+/// Tests the rewrite of a store's file, which leaves no compacted value on the disk.
 @Suite struct RewriteTests {
     private static let keyCount = 600
 
@@ -46,17 +47,21 @@ import Testing
 
         // The store is behind a symlink, has a mode of its own, and an earlier rewrite was interrupted.
         let link = directory.path + "/link"
-        try #require(symlink(path, link) == 0 && chmod(path, 0o640) == 0)
+        try #require(symlink(path, link) == 0)
+        try #require(chmod(path, 0o640) == 0)
         try directory.write([1, 2, 3], to: "data.rewrite")
         try LMDBRewrite.run(path: link)
 
         #expect(Self.offset(of: "PLAIN-", in: try directory.read("data")) == nil)
         var status = stat()
-        #expect(stat(path, &status) == 0 && status.st_mode & 0o777 == 0o640)
+        #expect(stat(path, &status) == 0)
+        #expect(status.st_mode & 0o777 == 0o640)
 
         let backend = try LMDBBackend.open(path: link, options: .forTests)
         let fixture = try Fixture(backend, tailBytesMax: 0)
-        #expect(fixture.store.compactRevision == Int64(2 * Self.keyCount + 1) && !backend.catalog.isBehind)
+        #expect(fixture.store.compactRevision == Int64(2 * Self.keyCount + 1))
+        #expect(!backend.catalog.isBehind)
+
         let reader = try fixture.store.makeReader()
         for number in 0..<Self.keyCount {
             #expect(try fixture.value(reader, Bytes(utf8: "key\(number)")) == Self.value("cipher", number))
@@ -76,6 +81,7 @@ import Testing
 
         #expect(throws: StoreError.self) { try LMDBRewrite.run(path: path) }
         let isUnchanged = try directory.read("data") == bytes
-        #expect(isUnchanged && access(path + ".rewrite", F_OK) != 0)
+        #expect(isUnchanged)
+        #expect(access(path + ".rewrite", F_OK) != 0)
     }
 }

@@ -51,24 +51,32 @@ import Testing
         try fixture.persistAll()
         let before = backend.sizes
         #expect(before.fileBytes > 18_000_000)
+
         try Self.release(backend)
         #expect(backend.sizes.fileBytes > 18_000_000, "nothing was removed")
+
         try fixture.compact(fixture.store.currentRevision)
         try Self.sweep(fixture)
         let compacted = backend.sizes
-        #expect(compacted.inUseBytes < 1_000_000 && compacted.fileBytes > 18_000_000)
+        #expect(compacted.inUseBytes < 1_000_000)
+        #expect(compacted.fileBytes > 18_000_000)
+
         let (slices, bytes) = try Self.release(backend)
         let after = backend.sizes
         #expect(after.fileBytes - after.inUseBytes < 200_000)
-        #expect(bytes > 17_000_000 && slices > 17)
+        #expect(bytes > 17_000_000)
+        #expect(slices > 17)
+
         // A second pass finds the space that was returned already.
         #expect(try Self.release(backend).bytes < 200_000)
+
         // Returned space can be used again, and the memory map shows the new data.
         for number in 0..<1000 { try fixture.put(Bytes(utf8: "new\(number)"), Self.value) }
         try fixture.persistAll()
         let reader = try fixture.store.makeReader()
         for number in 0..<100 { #expect(try fixture.value(reader, Bytes(utf8: "key\(number)")) == Self.value) }
         for number in 0..<1000 { #expect(try fixture.value(reader, Bytes(utf8: "new\(number)")) == Self.value) }
+
         let copy = try LMDBBackend.open(path: try directory.copy("data"), options: .forTests)
         #expect(try Store.open(backend: copy).numbers().keys == 1100)
     }
@@ -80,6 +88,7 @@ import Testing
         let fixture = try Fixture(backend, tailBytesMax: 0)
         for number in 0..<2000 { try fixture.put(Bytes(utf8: "key\(number % 100)"), Self.value) }
         try fixture.persistAll()
+
         let reader = try backend.makeReader()
         try reader.begin()
         for round in 0..<5 {
@@ -90,9 +99,11 @@ import Testing
             #expect(try Self.count(reader) == 2000, "round \(round)")
         }
         #expect(backend.sizes.fileBytes > 6_000_000)
+
         reader.end()
         try Self.release(backend)
         #expect(backend.sizes.fileBytes < 1_500_000)
+
         try reader.begin()
         #expect(try Self.count(reader) == 100)
         reader.end()
@@ -112,6 +123,7 @@ import Testing
             let newest = places[numbers[0] > numbers[1] ? 0 : 1]
             for byte in newest..<newest + 8 { bytes[byte] = 0 }
         }
+
         try directory.write(bytes, to: "crashed")
         let backend = try LMDBBackend.open(path: directory.path + "/crashed", options: .forTests)
         // This reads every record and verifies its checksum.
@@ -126,11 +138,13 @@ import Testing
         let directory = try TemporaryDirectory()
         let backend = try LMDBBackend.open(path: directory.path + "/data", options: .forTests)
         let fixture = try Fixture(backend, tailBytesMax: 0)
+
         var pass: SpaceRelease?
         var images: [(reader: any BackendReader, count: Int)] = []
         // The last two persisted revisions. Losing a root costs one commit.
         var persisted: [Int64] = [1, 1]
         var released = 0
+
         for step in 0..<400 {
             switch random.next(in: 0..<12) {
             case 0...3:
@@ -166,12 +180,14 @@ import Testing
                     try Self.checkCrash(directory, losesRoot: losesRoot, atLeast: persisted[losesRoot ? 0 : 1])
                 }
             }
+
             if random.chance(oneIn: 2), let batch = fixture.store.nextBatch(maxBytes: 1 << 20) {
                 try backend.commit(batch)
                 fixture.store.persisted(batch)
                 persisted = [persisted[1], fixture.store.numbers().persistedRevision]
             }
         }
+
         for image in images { #expect(try Self.count(image.reader) == image.count) }
         try fixture.persistAll()
         try Self.checkCrash(directory, losesRoot: false, atLeast: fixture.store.currentRevision)
@@ -185,11 +201,14 @@ import Testing
         let fixture = try Fixture(backend, tailBytesMax: 0)
         try fixture.put("key", Self.value)
         try fixture.persistAll()
+
         let content = try directory.read("data")
         try directory.append([UInt8](repeating: 0x55, count: 1 << 20), to: "data")
         #expect(backend.sizes.fileBytes > 1 << 20)
+
         try Self.release(backend)
-        #expect(backend.sizes.fileBytes < 100_000 && content.count < 100_000)
+        #expect(backend.sizes.fileBytes < 100_000)
+        #expect(content.count < 100_000)
         #expect(try fixture.value(try fixture.store.makeReader(), "key") == Self.value)
     }
 
@@ -199,6 +218,7 @@ import Testing
         #expect(try Self.release(backend).bytes < 20_000)
         // Not even the format of the file was written.
         #expect(try Store.open(backend: backend).currentRevision == 1)
+
         backend.close()
         #expect(throws: StoreError.closed) { try Self.release(backend) }
     }
@@ -218,16 +238,19 @@ import Testing
         let limit = random.next(in: 1..<400)
         var pages = PageSet(limit: limit)
         var members = Set<Int>()
+
         for _ in 0..<random.next(in: 0..<400) {
             let page = random.next(in: 0..<limit)
             let isNew = pages.insert(page)
             #expect(isNew == members.insert(page).inserted)
         }
         #expect(pages.count == members.count)
+
         var found = Set<Int>()
         var next = 0
         while let run = pages.run(from: next) {
-            #expect(!members.contains(run.upperBound) && !members.contains(run.lowerBound - 1))
+            #expect(!members.contains(run.upperBound))
+            #expect(!members.contains(run.lowerBound - 1))
             found.formUnion(run)
             next = run.upperBound
         }

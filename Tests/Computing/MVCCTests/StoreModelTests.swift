@@ -37,6 +37,7 @@ import Testing
             }
             if step % 10 == 0 { driver.check() }
         }
+
         try driver.sweepAll()
         driver.check()
         try driver.hash()
@@ -59,10 +60,13 @@ import Testing
         var options = LMDBOptions.forTests
         if seed >= 9 { options.pageBytes = 8192 << (seed - 9) }
         let backend = try LMDBBackend.open(path: directory.path + "/data", options: options)
-        #expect(backend.pageBytes == options.pageBytes && backend.catalogTable != nil)
+        #expect(backend.pageBytes == options.pageBytes)
+        #expect(backend.catalogTable != nil)
+
         var driver = try Driver(
             seed: 1000 + UInt64(seed), backend: backend, options: Self.options(seed), keyCount: [5, 60, 300][seed % 3])
         try Self.run(&driver, steps: 400, backend: backend, reopen: true)
+
         // Persists everything and opens the file alone.
         while let batch = driver.store.nextBatch(maxBytes: 1 << 20) {
             try backend.commit(batch)
@@ -70,6 +74,7 @@ import Testing
         }
         let copy = try LMDBBackend.open(path: try directory.copy("data"), options: .forTests)
         try driver.reopen(copy)
+
         #expect(driver.store.numbers().persistedRevision == driver.model.current)
         try driver.hash()
         for _ in 0..<20 { try driver.read() }
@@ -83,11 +88,13 @@ import Testing
         var driver = try Driver(
             seed: UInt64(number), backend: backend, options: Self.options(number), keyCount: 40)
         backend.failCommit(number: number, outcome: outcome)
+
         var hasFailed = false
         for _ in 0..<4000 where !hasFailed {
             try driver.write()
             if driver.random.chance(oneIn: 10) { try driver.compact() }
             _ = driver.store.sweepStep(maxKeys: 20)
+
             guard let batch = driver.store.nextBatch(maxBytes: 500) else { continue }
             do {
                 try backend.commit(batch)
@@ -98,7 +105,9 @@ import Testing
                 #expect(throws: StoreError.poisoned) { try backend.commit(batch) }
             }
         }
-        #expect(hasFailed && backend.commitCount == number)
+        #expect(hasFailed)
+        #expect(backend.commitCount == number)
+
         backend.crash()
         try driver.reopen(backend)
         driver.check()

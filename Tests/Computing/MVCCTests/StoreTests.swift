@@ -66,6 +66,7 @@ struct Fixture {
             try query.with { (query) throws(StoreError) in try reader.plan(query) }
         }.get()
         if answer.count == 0 { return nil }
+
         return try answer.rows.withUnsafeBytes { bytes in
             var outer = ProtoReader(bytes)
             _ = try outer.nextField()
@@ -74,16 +75,21 @@ struct Fixture {
     }
 }
 
+/// Tests single behaviours of the store. `StoreModelTests` compares it with a model.
 @Suite struct StoreTests {
     @Test func freshStoreIsEtcds() throws {
         let fixture = try Fixture()
-        #expect(fixture.store.currentRevision == 1 && fixture.store.compactRevision == -1)
+        #expect(fixture.store.currentRevision == 1)
+        #expect(fixture.store.compactRevision == -1)
+
         // The hash of an empty store covers only the name of the bucket.
         let expected = Array("key".utf8).withUnsafeBytes { CRC32C.checksum($0) }
         let hash = try fixture.store.makeReader().hashKV(revision: 0)
         #expect(hash == KeyValueHash(hash: expected, compactRevision: -1, hashRevision: 1))
+
         try fixture.delete("nothing")
         #expect(fixture.store.currentRevision == 1, "deleting nothing does not move the revision")
+
         try fixture.put("a", "1")
         #expect(fixture.store.currentRevision == 2)
     }
@@ -91,17 +97,24 @@ struct Fixture {
     @Test func readsInsideOfATransactionSeeItsChanges() throws {
         let fixture = try Fixture()
         try fixture.put("a", "old", lease: LeaseID(7))
+
         try fixture.store.write { (transaction) throws(StoreError) in
             try withPointers("a", "new") { (key, value) throws(StoreError) in
                 let before = try transaction.withCurrentRecord(key) { ($0?.lease, $0?.modRevision) }
-                #expect(before.0 == 7 && before.1 == 2)
+                #expect(before.0 == 7)
+                #expect(before.1 == 2)
+
                 let replaced = try transaction.put(key: key, value: value, lease: .none)
-                #expect(replaced?.hasLease == true && replaced?.modRevision == 2)
-                let isNew = try transaction.withCurrentRecord(key) { view in
-                    view.map { Bytes(copying: $0.value) == "new" && $0.version == 2 && $0.lease == 0 }
+                #expect(replaced?.hasLease == true)
+                #expect(replaced?.modRevision == 2)
+                let after = try transaction.withCurrentRecord(key) { view in
+                    view.map { (value: Bytes(copying: $0.value), version: $0.version, lease: $0.lease) }
                 }
-                #expect(isNew == true)
+                #expect(after?.value == Bytes(utf8: "new"))
+                #expect(after?.version == 2)
+                #expect(after?.lease == 0)
             }
+
             var seen: [Int64] = []
             try withPointers("a", Bytes([0])) { (key, end) throws(StoreError) in
                 transaction.forEachCurrent(key: key, end: end) { _, version in
@@ -111,6 +124,7 @@ struct Fixture {
             }
             #expect(seen == [3])
         }
+
         #expect(try fixture.value(try fixture.store.makeReader(), "a") == "new")
     }
 
@@ -130,6 +144,7 @@ struct Fixture {
             for number in 0..<50 { try fixture.put(Bytes(utf8: "k\(100 + number)"), Bytes(utf8: "v\(round)")) }
         }
         try fixture.persistAll()
+
         let reader = try fixture.store.makeReader()
         var query = ModelQuery(key: Bytes([0]), end: Bytes([0]))
         query.revision = 60
@@ -140,24 +155,31 @@ struct Fixture {
             try fixture.persistAll()
             return progress == .waiting
         }
+
         do {
             var plan = try query.with { (query) throws(StoreError) in try reader.plan(query) }
             let first = plan.prepareSlice(maxBytes: 100)
             try fixture.compact(151)
             #expect(fixture.store.sweepStep(maxKeys: 10) == .waiting, "the compaction itself is not persisted yet")
+
             try fixture.persistAll()
             #expect(try isWaiting())
             #expect(fixture.store.numbers().sweptRevision == 60)
             #expect(throws: StoreError.compacted(compactRevision: 151)) { try query.with(reader.plan).count }
+
             var rows = [UInt8](repeating: 0, count: plan.rowBytes)
             try rows.withUnsafeMutableBytes { rows in
                 try plan.writeSlice(into: UnsafeMutableRawBufferPointer(rebasing: rows[..<first]))
                 try plan.writeAll(into: UnsafeMutableRawBufferPointer(rebasing: rows[first...]))
             }
-            #expect(plan.count == 50 && plan.queryRevision == 60 && plan.headerRevision == 151)
+            #expect(plan.count == 50)
+            #expect(plan.queryRevision == 60)
+            #expect(plan.headerRevision == 151)
         }
+
         #expect(try !isWaiting())
-        #expect(fixture.store.numbers().sweptRevision == 151 && fixture.store.numbers().versions == 50)
+        #expect(fixture.store.numbers().sweptRevision == 151)
+        #expect(fixture.store.numbers().versions == 50)
     }
 
     @Test func slicesAreWholeRows() throws {
@@ -166,6 +188,7 @@ struct Fixture {
             let size = number == 77 ? 100_000 : number
             try fixture.put(Bytes(utf8: "k\(1000 + number)"), Bytes([UInt8](repeating: 7, count: size)))
         }
+
         let reader = try fixture.store.makeReader()
         let query = ModelQuery(key: Bytes([0]), end: Bytes([0]))
         for maxBytes in [1, 100, 5_000, 1 << 30] {
@@ -174,6 +197,7 @@ struct Fixture {
             while true {
                 let count = plan.prepareSlice(maxBytes: maxBytes)
                 if count == 0 { break }
+
                 var slice = [UInt8](repeating: 0, count: count)
                 try slice.withUnsafeMutableBytes { try plan.writeSlice(into: $0) }
                 let rows = try slice.withUnsafeBytes { bytes in
@@ -186,6 +210,7 @@ struct Fixture {
                     }
                     return rows
                 }
+
                 #expect(rows == 1 || count <= maxBytes)
                 sum += count
             }
@@ -200,6 +225,7 @@ struct Fixture {
         let fixture = try Fixture(options: options)
         for _ in 0..<100 { try fixture.put("k", Bytes([UInt8](repeating: 1, count: 100))) }
         #expect(fixture.store.tailEvents(after: 1, through: 101, maxBytes: .max)?.count == 100)
+
         try fixture.persistAll()
         #expect((1...3000).contains(fixture.store.numbers().tailBytes))
     }
@@ -211,10 +237,13 @@ struct Fixture {
             try fixture.put("k", Bytes([UInt8](repeating: 1, count: 100)))
             puts += 1
         }
-        #expect(puts > 5 && puts < 30)
+        #expect(puts > 5)
+        #expect(puts < 30)
         #expect(fixture.store.tailEvents(after: 1, through: 100, maxBytes: 1 << 20)?.count == puts)
+
         try fixture.persistAll()
         #expect(!fixture.store.isTailFull)
+
         for _ in 0..<100 {
             try fixture.put("k", "v")
             try fixture.persistAll()
@@ -230,9 +259,11 @@ struct Fixture {
             fixture.store.setMeta("number", Bytes(utf8: "\(number)"))
             try fixture.put("k", Bytes(utf8: "\(number)"))
         }
+
         while let batch = fixture.store.nextBatch(maxBytes: 1) {
             try fixture.backend.commit(batch)
             fixture.store.persisted(batch)
+
             let reopened = try Store.open(backend: fixture.backend)
             let number = reopened.currentRevision - 1
             #expect(reopened.meta("number") == Bytes(utf8: "\(number)"))
@@ -248,8 +279,11 @@ struct Fixture {
         fixture.store.entryApplied(index: .zero, term: .zero)
         try fixture.persistAll()
         #expect(fixture.store.numbers().unpersistedBytes == 0)
+
         let reopened = try Store.open(backend: fixture.backend)
-        #expect(reopened.meta("member") == "1" && reopened.appliedIndex == .zero && reopened.currentRevision == 1)
+        #expect(reopened.meta("member") == "1")
+        #expect(reopened.appliedIndex == .zero)
+        #expect(reopened.currentRevision == 1)
     }
 
     /// A request that deletes very many keys does not block writes until its tombstones are on disk.
@@ -259,6 +293,7 @@ struct Fixture {
             try fixture.put(Bytes(utf8: "k\(number)"), "v")
             if number % 100 == 99 { try fixture.persistAll() }
         }
+
         let revision = fixture.store.currentRevision
         try fixture.store.write { (transaction) throws(StoreError) in
             let result = try withPointers("k", "l") { (key, end) throws(StoreError) in
@@ -267,12 +302,17 @@ struct Fixture {
             #expect(result.deleted == 1000)
         }
         fixture.applied()
-        #expect(fixture.store.currentRevision == revision + 1 && fixture.store.numbers().keys == 0)
-        #expect(fixture.store.numbers().unpersistedBytes > 50_000 && !fixture.store.isTailFull)
+        #expect(fixture.store.currentRevision == revision + 1)
+        #expect(fixture.store.numbers().keys == 0)
+        #expect(fixture.store.numbers().unpersistedBytes > 50_000)
+        #expect(!fixture.store.isTailFull)
+
         try fixture.put("big", Bytes([UInt8](repeating: 1, count: 60_000)))
         #expect(fixture.store.isTailFull)
+
         try fixture.persistAll()
         #expect(!fixture.store.isTailFull)
+
         try fixture.put("big", Bytes([UInt8](repeating: 1, count: 60_000)))
         #expect(fixture.store.isTailFull)
     }
@@ -286,17 +326,24 @@ struct Fixture {
         try fixture.delete("b")
         try fixture.put("c", "1")
         try fixture.delete("c")
+
         try fixture.compact(7)
         try fixture.persistAll()
         while fixture.store.sweepStep(maxKeys: 1) != .idle {}
         try fixture.persistAll()
+
         let reopened = try Store.open(backend: fixture.backend)
-        #expect(reopened.currentRevision == 7 && reopened.compactRevision == 7)
+        #expect(reopened.currentRevision == 7)
+        #expect(reopened.compactRevision == 7)
+
         // Only the tombstone at the compact revision is left. A watcher that starts there needs it (etcd #19179).
-        #expect(reopened.numbers().versions == 1 && reopened.numbers().keys == 0)
+        #expect(reopened.numbers().versions == 1)
+        #expect(reopened.numbers().keys == 0)
         let events = try reopened.makeReader().historyEvents(
             after: 6, maxRevisions: 10, maxBytes: 1000, wantPrevious: true)
-        #expect(events.events.count == 1 && events.events[0].events[0].isDelete && events.through == 7)
+        try #require(events.events.count == 1)
+        #expect(events.events[0].events[0].isDelete)
+        #expect(events.through == 7)
     }
 
     /// Without any live key, etcd hashes the records that its compaction has left.
@@ -307,15 +354,18 @@ struct Fixture {
             try fixture.put(key, "v")
             model.put(key, "v", .none, at: Revision(main: main))
         }
+
         try fixture.compact(4)
         model.compact = 4
         for (main, key) in zip(Int64(5)..., ["a", "b"] as [Bytes]) {
             try fixture.delete(key)
             model.delete(key, at: Revision(main: main))
         }
+
         let reader = try fixture.store.makeReader()
         #expect(try reader.hashKV(revision: 0).hash == model.hashKV(6).hash)
         #expect(try reader.hashKV(revision: 4).hash == model.hashKV(4).hash)
+
         try fixture.persistAll()
         while fixture.store.sweepStep(maxKeys: 1) != .idle {}
         try fixture.persistAll()
@@ -333,12 +383,15 @@ struct Fixture {
         try fixture.persistAll()
         try fixture.put("b", "1")
         try fixture.persistAll()
+
         let reader = try fixture.store.makeReader()
         #expect(throws: StoreError.compacted(compactRevision: 4)) {
             try reader.historyEvents(after: 2, maxRevisions: 9, maxBytes: 1000, wantPrevious: true).through
         }
+
         let found = try reader.historyEvents(after: 3, maxRevisions: 9, maxBytes: 1000, wantPrevious: true)
-        #expect(found.events.map(\.main) == [4, 5, 6] && found.through == 6)
+        #expect(found.events.map(\.main) == [4, 5, 6])
+        #expect(found.through == 6)
         #expect(found.events[0].events[0].previous == nil)
         #expect(found.events[1].events[0].previous == found.events[0].events[0].record)
         #expect(found.events[2].events[0].previous == nil)
@@ -348,7 +401,8 @@ struct Fixture {
         let fixture = try Fixture()
         for number in 0..<300 { try fixture.put(Bytes(utf8: "/p\(number % 3)/\(number)"), "v") }
         let usage = withPointersNoThrow("/p1/", "/p10") { fixture.store.usage(key: $0, end: $1) }
-        #expect(usage.keys == 100 && usage.rowBytes > 100 * 10)
+        #expect(usage.keys == 100)
+        #expect(usage.rowBytes > 100 * 10)
     }
 
     private func withPointersNoThrow<R>(

@@ -27,6 +27,7 @@ extension TemporaryDirectory {
         let descriptor = open(path + "/" + name, O_RDONLY)
         guard descriptor >= 0 else { throw FileFailure(operation: "open", code: errno) }
         defer { close(descriptor) }
+
         var result: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         while true {
@@ -45,6 +46,7 @@ extension TemporaryDirectory {
         let descriptor = open(path + "/" + name, O_WRONLY | O_CREAT | flag, 0o600)
         guard descriptor >= 0 else { throw FileFailure(operation: "open", code: errno) }
         defer { close(descriptor) }
+
         var done = 0
         while done < bytes.count {
             let count = bytes[done...].withUnsafeBytes { systemWrite(descriptor, $0.baseAddress, $0.count) }

@@ -1,6 +1,7 @@
 import MartletPrimitives
 import Testing
 
+/// Compares the checksum with its definition and its published check value.
 @Suite struct CRC32CTests {
     /// Computes the checksum bit by bit, as its definition says.
     private static func plain(_ bytes: ArraySlice<UInt8>, continuing previous: UInt32) -> UInt32 {
@@ -34,6 +35,7 @@ import Testing
         let whole = bytes.withUnsafeBytes { CRC32C.checksum($0) }
         let first = bytes[..<cut].withUnsafeBytes { CRC32C.checksum($0) }
         #expect(bytes[cut...].withUnsafeBytes { CRC32C.checksum($0, continuing: first) } == whole)
+
         let joined = bytes[..<cut].withUnsafeBytes { head in
             bytes[cut...].withUnsafeBytes { CRC32C.checksum(head: head, $0, continuing: 0) }
         }
@@ -41,6 +43,7 @@ import Testing
     }
 }
 
+/// Tests the order and the description of byte strings.
 @Suite struct BytesTests {
     @Test func ordersAsUnsignedBytesThenLength() {
         let ordered: [Bytes] = ["", Bytes([0]), "a", Bytes([0x61, 0]), "ab", "b", Bytes([0xff])]
@@ -57,11 +60,13 @@ import Testing
     }
 }
 
+/// Tests that the seed determines the random numbers.
 @Suite struct PRNGTests {
     @Test func theSameSeedGivesTheSameNumbers() {
         var a = PRNG(seed: 7)
         var b = PRNG(seed: 7)
         var c = PRNG(seed: 8)
+
         let first = (0..<100).map { _ in a.next() }
         #expect(first == (0..<100).map { _ in b.next() })
         #expect(first != (0..<100).map { _ in c.next() })

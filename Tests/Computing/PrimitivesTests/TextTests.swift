@@ -1,6 +1,7 @@
 import MartletPrimitives
 import Testing
 
+/// Tests that durations are read and printed as Go does it.
 @Suite struct GoDurationTests {
     @Test(
         arguments: [
@@ -28,6 +29,7 @@ import Testing
     func refusesWhatGoRefuses(text: String) { #expect(GoDuration(text) == nil) }
 }
 
+/// Tests the JSON writer.
 @Suite struct JSONTextTests {
     private func write(_ json: inout JSONText) {
         json.object { json in
@@ -35,7 +37,8 @@ import Testing
             json.field(
                 "b",
                 array: {
-                    $0.value("x"); $0.null()
+                    $0.value("x")
+                    $0.null()
                 })
             json.field("c", object: { _ in })
             json.field("d", unlessZero: 0)
@@ -47,6 +50,7 @@ import Testing
         var line = JSONText()
         write(&line)
         #expect(line.text == #"{"a":1,"b":["x",null],"c":{},"e":0.5}"#)
+
         var lines = JSONText(indentation: 1)
         write(&lines)
         #expect(lines.text == "{\n \"a\": 1,\n \"b\": [\n  \"x\",\n  null\n ],\n \"c\": {},\n \"e\": 0.5\n}")
@@ -54,6 +58,7 @@ import Testing
 
     @Test func escapesTexts() {
         #expect(JSONText.quoted("<a>&\"\u{2028}\n\u{1}é") == #""<a>&\"\u2028\n\u0001é""#)
+
         var json = JSONText(escapesHTML: true)
         json.value("<a>&")
         #expect(json.text == #""\u003ca\u003e\u0026""#)
@@ -67,6 +72,7 @@ import Testing
     }
 }
 
+/// Tests the hexadecimal form of numbers and bytes.
 @Suite struct HexadecimalTests {
     @Test func padsWithZeros() {
         #expect(UInt64(0xabc).hex() == "abc")

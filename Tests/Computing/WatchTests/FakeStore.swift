@@ -59,6 +59,7 @@ struct EventModel {
             var event = ExpectedEvent(key: change.key, modRevision: revision)
             event.previousModRevision = before?.modRevision ?? 0
             event.previousValue = before?.value ?? Bytes()
+
             if let value = change.value {
                 event.value = value
                 event.createRevision = before?.createRevision ?? revision
@@ -71,6 +72,7 @@ struct EventModel {
             }
             events.append(event)
         }
+
         revisions.append(events)
         return events
     }
@@ -158,6 +160,7 @@ final class FakeStore: TestStore, WatchSource {
         historyReads += 1
         if let historyError { throw historyError }
         guard after + 1 >= compactRevision else { throw .compacted(compactRevision: compactRevision) }
+
         var taken = take(
             after: after, through: currentRevision, maxRevisions: limits.historyRevisionsMax, maxBytes: maxBytes)
         for revision in taken.indices where !wantPrevious || taken[revision].main - 1 < compactRevision {

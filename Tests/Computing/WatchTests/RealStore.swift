@@ -27,7 +27,9 @@ final class RealStore: TestStore {
         if let tailBytesMax { options.tailBytesMax = tailBytesMax }
         options.markBytesMin = random.next(in: 1..<2000)
         store = try Store.open(backend: backend, options: options)
-        let (disk, reader) = (disk, readsLater ? store.makeMemoryReader(isBrief: true) : try store.makeReader())
+
+        let disk = self.disk
+        let reader = if readsLater { store.makeMemoryReader(isBrief: true) } else { try store.makeReader() }
         source = StoreWatchSource(store: store, reader: reader, later: { disk.reads.append(($0, $1)) }) {
             WatchIdentity(clusterID: 1, memberID: 2, raftTerm: 3)
         }
@@ -51,6 +53,7 @@ final class RealStore: TestStore {
                 }
             }
         }
+
         apply()
         if random.chance(oneIn: 10) { try persist(batches: 1) }
     }
@@ -73,8 +76,11 @@ final class RealStore: TestStore {
     }
 
     func advanceReads() throws -> Bool {
-        let (reads, finished) = (disk.reads, disk.finished)
-        (disk.reads, disk.finished) = ([], reads.map(\.then))
+        let reads = disk.reads
+        let finished = disk.finished
+        disk.reads = []
+        disk.finished = reads.map(\.then)
+
         for (read, _) in reads { read(try store.makeReader()) }
         for then in finished { then() }
         return !reads.isEmpty || !finished.isEmpty

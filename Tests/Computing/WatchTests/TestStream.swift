@@ -29,6 +29,7 @@ struct Response {
         compactRevision = view.compactRevision
         reason = view.cancelReason
         fragment = view.fragment
+
         events = []
         hasPrevious = []
         for event in view.events {
@@ -67,9 +68,11 @@ final class TestSink: WatchStreamSink {
 
     func send(size: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         if !incomplete.isEmpty { Issue.record("a response interrupts another") }
+
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 1)
         defer { memory.deallocate() }
         fill(memory)
+
         bufferedBytes += size
         bufferedBytesMax = max(bufferedBytesMax, bufferedBytes)
         do {

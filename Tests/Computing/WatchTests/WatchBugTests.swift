@@ -14,11 +14,13 @@ import Testing
         stream.create("a")
         stream.sink.highMark = 40
         _ = stream.read()
+
         for _ in 0..<20 {
             store.put("a", "0123456789")
             try test.publish(store)
             _ = stream.stream.requestProgress()
         }
+
         var delivered: Int64 = 1
         var progress = 0
         for _ in 0..<100 {
@@ -32,6 +34,7 @@ import Testing
             stream.stream.becameWritable()
             try test.settle()
         }
+
         #expect(delivered == 21)
         #expect(progress > 0)
     }
@@ -39,19 +42,25 @@ import Testing
     @Test("a revision with many events takes many turns, and arrives in one response", arguments: [false, true])
     func largeRevision(leavesTail: Bool) throws {
         var configuration = WatchConfiguration()
-        (configuration.revisionEventsMax, configuration.sliceEventsMax) = (20, 10)
+        configuration.revisionEventsMax = 20
+        configuration.sliceEventsMax = 10
         let keys = (100..<200).map { Bytes(utf8: "k\($0)") }
         store.write(keys.map { Change(key: $0, value: $0) })
+
         let test = TestHub(store, configuration)
-        let (all, one, closed) = (TestStream(test.hub), TestStream(test.hub), TestStream(test.hub))
+        let all = TestStream(test.hub)
+        let one = TestStream(test.hub)
+        let closed = TestStream(test.hub)
         all.create("k", end: "l") { $0.prevKv = true }
         one.create("k150")
         closed.create("k1", end: "k2")
+
         store.write(keys.map { Change(key: $0, value: nil) })
         if leavesTail { store.shortenTail() }
         test.hub.newRevisions(upTo: store.currentRevision)
         for _ in 0..<8 { try test.turn() }
         #expect(all.readEvents().isEmpty)
+
         closed.stream.close()
         try test.settle()
         #expect(all.read().map { $0.events.map(\.previousValue) } == [keys])
@@ -61,10 +70,12 @@ import Testing
 
     @Test("the responses for a large revision are not all in memory at once") func largeResponses() throws {
         var configuration = WatchConfiguration()
-        (configuration.revisionEventsMax, configuration.sliceEventsMax) = (20, 100)
+        configuration.revisionEventsMax = 20
+        configuration.sliceEventsMax = 100
         let test = TestHub(store, configuration)
         let stream = TestStream(test.hub)
         for end: Bytes in ["l", "m", "n"] { stream.create("k", end: end) }
+
         store.write((100..<200).map { Change(key: Bytes(utf8: "k\($0)"), value: "v") })
         test.hub.newRevisions(upTo: store.currentRevision)
         let counts = try (0..<20).map { _ in
@@ -81,6 +92,7 @@ import Testing
         let test = TestHub(store, configuration)
         let streams = (0..<7).map { _ in TestStream(test.hub) }
         for stream in streams { stream.create("a", end: "b") }
+
         var received = Array(repeating: [Int64](), count: streams.count)
         for round in 0..<200 {
             store.put("a", Bytes(utf8: "\(round)"))
@@ -93,6 +105,7 @@ import Testing
             }
             if round % 2 == 0 { try test.turn() }
         }
+
         for (index, stream) in streams.enumerated() {
             stream.sink.highMark = Int.max
             stream.stream.becameWritable()
@@ -112,8 +125,10 @@ import Testing
         for _ in 0..<2000 { store.put("a") }
         store.shortenTail()
         try test.publish(store)
+
         let streams = (0..<300).map { _ in TestStream(test.hub) }
         for (index, stream) in streams.enumerated() { stream.create("a", start: Int64(2 + index * 6)) }
+
         var next = streams.indices.map { Int64(2 + $0 * 6) }
         var turns = 0
         var isOrdered = true
@@ -125,18 +140,21 @@ import Testing
                 test.hub.newRevisions(upTo: store.currentRevision)
             }
             try test.turn()
+
             for (index, stream) in streams.enumerated() {
                 for event in stream.readEvents() {
                     isOrdered = isOrdered && event.modRevision == next[index]
                     next[index] += 1
                 }
             }
+
             turns += 1
             // There are more events than one turn may send, so all watchers stay a few revisions behind.
             writing = writing && test.hub.counters.pendingRevisions > 300 * 10
             #expect(turns < 3000, "they do not catch up")
             if turns >= 3000 { break }
         }
+
         #expect(isOrdered)
         #expect(next.allSatisfy { $0 == store.currentRevision + 1 })
         #expect(test.hub.counters.slowWatchers == 0)
@@ -151,10 +169,12 @@ import Testing
         store.compact(to: 4)
         store.shortenTail()
         try test.publish(store)
+
         let stream = TestStream(test.hub)
         stream.create("a", start: 4) { $0.prevKv = true }
         stream.create("a", start: 3)
         try test.settle()
+
         let responses = stream.read()
         #expect(responses.first { $0.watchID == 0 && !$0.created }?.events.map(\.isDelete) == [true])
         #expect(responses.first { $0.watchID == 1 && $0.canceled }?.compactRevision == 4)
@@ -167,6 +187,7 @@ import Testing
         let stream = TestStream(test.hub)
         stream.create("a", start: 10) { $0.progressNotify = true }
         #expect(stream.read().map(\.created) == [true])
+
         _ = stream.stream.requestProgress()
         for now in 1...8 {
             store.put("a")
@@ -177,6 +198,7 @@ import Testing
             test.hub.tick(now: UInt64(now) * 2000)
             #expect(stream.read().isEmpty)
         }
+
         store.put("a")
         try test.publish(store)
         test.hub.tick(now: 100_000)
@@ -190,11 +212,13 @@ import Testing
         let stream = TestStream(test.hub)
         stream.create("a") { $0.prevKv = true }
         _ = stream.read()
+
         store.put("a", "1")
         store.put("a", "2")
         store.delete("a")
         store.compact(to: 4)
         try test.publish(store)
+
         let response = try #require(stream.read().first)
         #expect(response.events.map(\.previousValue) == ["", "1", "2"])
         #expect(response.hasPrevious == [false, true, true])
@@ -209,6 +233,7 @@ import Testing
         stream.create("a")
         try test.settle()
         #expect(store.isPreviousWanted)
+
         store.put("a", "2")
         store.delete("a")
         store.put("a", "3")
@@ -216,9 +241,11 @@ import Testing
         let responses = stream.read().filter { $0.watchID == 0 && !$0.created }
         #expect(responses.flatMap(\.events).map(\.previousValue) == ["", "1", "2", ""])
         #expect(responses.flatMap(\.hasPrevious) == [false, true, true, false])
+
         store.put("a", "4")
         store.historyError = .closed
         #expect(throws: StoreError.closed) { try test.publish(store) }
+
         store.historyError = nil
         // In production the process would stop here. This test continues, to prove that no event is lost.
         test.hub.newRevisions(upTo: store.currentRevision)
@@ -236,6 +263,7 @@ import Testing
         open.create("a")
         _ = stalled.read()
         stalled.sink.highMark = 0
+
         for _ in 0..<10 { store.put("a") }
         try test.publish(store)
         store.put("b")
@@ -243,6 +271,7 @@ import Testing
         store.compact(to: 8)
         try test.publish(store)
         #expect(stalled.read().isEmpty, "nothing is sent where there is no room")
+
         stalled.sink.highMark = Int.max
         stalled.stream.becameWritable()
         try test.settle()
@@ -258,6 +287,7 @@ import Testing
         let test = TestHub(store)
         let stream = TestStream(test.hub)
         stream.create("a", start: 2)
+
         store.historyError = .closed
         #expect(throws: StoreError.closed) { try test.turn() }
         #expect(stream.read().map(\.created) == [true])

@@ -85,6 +85,7 @@ struct WatchSimulation {
             configuration.sliceEventsMax = random.next(in: 1..<4)
             configuration.revisionBytesMax = random.next(in: 0..<1000)
         }
+
         self.configuration = configuration
         self.store = store
         test = TestHub(store.source, configuration, seed: seed)
@@ -110,6 +111,7 @@ struct WatchSimulation {
         case 30: changeStreams()
         default: test.hub.tick(now: now)
         }
+
         if now % 5 == 0 { _ = try store.advanceReads() }
         let position = test.hub.currentPosition
         #expect(position <= store.currentRevision)
@@ -133,6 +135,7 @@ struct WatchSimulation {
                 changes.append(Change(key: key, value: value))
             }
         }
+
         _ = model.write(changes)
         try store.write(changes)
         #expect(store.currentRevision == model.currentRevision)
@@ -162,16 +165,19 @@ struct WatchSimulation {
 
     private mutating func create() {
         guard !streams.isEmpty else { return }
+
         let index = random.next(in: 0..<streams.count)
         // The hub may have cancelled watches, which frees their IDs. The client must know this before it chooses an ID.
         receive(index, Int.max)
         // Like the server, take no further request while a reply waits behind a large revision.
         guard streams[index].replies.isEmpty else { return }
+
         let plan = plan()
         let isTaken = plan.chosenID != 0 && streams[index].openIDs.contains(plan.chosenID)
         let isRefused = plan.start < 0 || plan.isEmptyRange || isTaken
         let id = isRefused ? nil : streams[index].takeID(plan.chosenID)
         streams[index].replies.append(.created(plan, id: id))
+
         let outcome = streams[index].client.create(plan.key, end: plan.end, start: plan.start) { request in
             request.watchID = plan.chosenID
             request.fragment = plan.isFragmented
@@ -191,6 +197,7 @@ struct WatchSimulation {
             0, current, current + 1, current + 20, max(0, store.compactRevision),
             Int64(random.next(in: -1..<Int(current) + 3)),
         ]
+
         return WatchPlan(
             key: random.chance(oneIn: 3) ? Bytes([low[0]]) : low, end: ends[random.next(in: 0..<ends.count)],
             start: starts[random.next(in: 0..<starts.count)],
@@ -205,6 +212,7 @@ struct WatchSimulation {
         let index = random.next(in: 0..<streams.count)
         receive(index, Int.max)
         guard streams[index].replies.isEmpty else { return }
+
         let id = Int64(random.next(in: 0..<12))
         if streams[index].openIDs.remove(id) != nil { streams[index].replies.append(.canceled(id)) }
         #expect(streams[index].client.stream.cancel(watchID: id) == .accepted)
@@ -238,6 +246,7 @@ struct WatchSimulation {
                 receiveEvents(index, response)
             }
         }
+
         if streams[index].client.sink.isWritable { streams[index].client.stream.becameWritable() }
     }
 
@@ -247,9 +256,11 @@ struct WatchSimulation {
             Issue.record("a created reply out of order")
             return
         }
+
         #expect(response.watchID == id ?? -1)
         #expect(response.canceled == (id == nil))
         #expect(response.reason.isEmpty == (id != nil))
+
         guard let id else { return }
         let start = plan.start == 0 ? response.header.revision + 1 : plan.start
         streams[index].watches.append(WatchRecord(id: id, request: plan, start: start))
@@ -260,6 +271,7 @@ struct WatchSimulation {
             Issue.record("watch \(response.watchID) is canceled and was not created")
             return
         }
+
         streams[index].watches[place].isCanceled = true
         streams[index].watches[place].compactRevision = response.compactRevision
         if response.compactRevision == 0 {
@@ -281,12 +293,14 @@ struct WatchSimulation {
             Issue.record("events of watch \(response.watchID), which is not open")
             return
         }
+
         delivered += response.events.count
         let request = streams[index].watches[place].request
         if response.fragment { fragmentsSeen += 1 }
         #expect(!response.fragment || request.isFragmented)
         #expect(
             !request.isFragmented || response.size < configuration.fragmentBytesMax || response.events.count == 1)
+
         var events = response.events
         for (place, event) in events.enumerated() {
             if request.wantsPrevious, event.createRevision != event.modRevision, !response.hasPrevious[place] {
@@ -298,9 +312,11 @@ struct WatchSimulation {
             }
             #expect(request.wantsPrevious || !response.hasPrevious[place])
         }
+
         streams[index].watches[place].fragments += events
         streams[index].watches[place].isInFragments = response.fragment
         guard !response.fragment else { return }
+
         let list = streams[index].watches[place].fragments
         streams[index].watches[place].fragments = []
         // This checks order, uniqueness, completeness and atomicity together. Each response continues where the last
@@ -321,6 +337,7 @@ struct WatchSimulation {
             #expect(watch.request.start <= revision, "etcd#20221")
             #expect(expected(watch, through: revision).isEmpty, "progress is early")
         }
+
         guard response.watchID == -1 else { return }
         #expect(revision >= streams[index].progressRevision)
         streams[index].progressRevision = revision
@@ -333,6 +350,7 @@ struct WatchSimulation {
     private func expected(_ watch: WatchRecord, through: Int64) -> [ExpectedEvent] {
         let first = max(2, watch.start, watch.checkedRevision + 1)
         guard through >= first else { return [] }
+
         var events: [ExpectedEvent] = []
         for revision in first...through {
             for event in model.revisions[Int(revision) - 2] where watch.request.wants(event) {
@@ -342,7 +360,7 @@ struct WatchSimulation {
         return events
     }
 
-    /// Reads all streams to their end. No event may be missing, and every progress request must have an answer.
+    /// Reads all streams to their end. No event may be missing, and every progress request must have a response.
     private mutating func finish() throws {
         for _ in 0..<3 {
             test.hub.newRevisions(upTo: store.currentRevision)
@@ -351,10 +369,12 @@ struct WatchSimulation {
             repeat { try test.settle() } while try store.advanceReads()
         }
         for index in streams.indices { receive(index, Int.max) }
+
         #expect(test.hub.counters.slowWatchers == 0)
         #expect(test.hub.counters.pendingRevisions == 0)
         #expect(test.hub.counters.watchers == streams.reduce(0) { $0 + $1.openIDs.count })
         #expect(test.hub.currentPosition == store.currentRevision)
+
         for stream in streams {
             #expect(stream.replies.isEmpty, "requests without replies")
             var isFuture = false

@@ -33,21 +33,28 @@ import Testing
         let store = try RealStore(seed: 1, tailBytesMax: 1, readsLater: true)
         try store.write([Change(key: "a", value: "old")])
         try store.shortenTail()
+
         let test = TestHub(store.source)
-        let (history, previous, plain) = (TestStream(test.hub), TestStream(test.hub), TestStream(test.hub))
+        let history = TestStream(test.hub)
+        let previous = TestStream(test.hub)
+        let plain = TestStream(test.hub)
         history.create("a", start: 2)
         previous.create("a") { $0.prevKv = true }
         try store.write([Change(key: "a", value: "new")])
         try test.publish(store)
+
         plain.create("a", start: 3)
         #expect(previous.stream.requestProgress() == .accepted)
         try test.settle()
         #expect(plain.readEvents().map(\.value) == ["new"])
-        #expect(history.read().allSatisfy(\.created) && previous.read().allSatisfy(\.created))
+        #expect(history.read().allSatisfy { $0.created })
+        #expect(previous.read().allSatisfy { $0.created })
+
         while try store.advanceReads() { try test.settle() }
         #expect(history.readEvents().map(\.value) == ["old", "new"])
         let responses = previous.read()
-        #expect(responses.map(\.isProgress) == [false, true] && responses.first?.events.first?.previousValue == "old")
+        #expect(responses.map(\.isProgress) == [false, true])
+        #expect(responses.first?.events.first?.previousValue == "old")
     }
 
     /// The simulation really causes the intended situations.
@@ -65,6 +72,7 @@ import Testing
             fragments += simulation.fragmentsSeen
             history += store.historyReads
         }
+
         #expect(compacted > 20)
         #expect(progress > 100)
         #expect(fragments > 100)
@@ -91,6 +99,7 @@ import Testing
         func randomKey() -> Bytes {
             Bytes((0..<random.next(in: 1..<4)).map { _ in UInt8(0x61 + random.next(in: 0..<6)) })
         }
+
         var open: [(id: Int64, key: Bytes, end: Bytes)] = []
         var nextID: Int64 = 0
         for _ in 0..<60 {
@@ -102,6 +111,7 @@ import Testing
                 open.append((nextID, key, end))
                 nextID += 1
             }
+
             for _ in 0..<random.next(in: 0..<40) where !open.isEmpty {
                 let index = random.next(in: 0..<open.count)
                 _ = stream.stream.cancel(watchID: open[index].id)
@@ -109,15 +119,17 @@ import Testing
                 open.removeLast()
             }
             _ = stream.read()
+
             let key = randomKey()
             store.put(key)
             try test.publish(store)
             let expected = open.filter { watch in
-                watch.end.isEmpty
-                    ? watch.key == key : watch.key <= key && (watch.end == Bytes([0]) || key < watch.end)
+                if watch.end.isEmpty { return watch.key == key }
+                return watch.key <= key && (watch.end == Bytes([0]) || key < watch.end)
             }
             #expect(stream.read().map(\.watchID).sorted() == expected.map(\.id).sorted())
         }
+
         #expect(nextID > 1000)
     }
 
@@ -133,6 +145,7 @@ import Testing
         stalled.sink.highMark = 16 << 10
         for _ in 0..<50 { stalled.create("k", end: "l") { $0.prevKv = true } }
         open.create("k", end: "l")
+
         let value = Bytes(Array(repeating: 1, count: 1000))
         var received = 0
         for index in 0..<20_000 {
@@ -145,11 +158,13 @@ import Testing
         }
         try test.publish(store)
         received += open.readEvents().count
+
         #expect(received == 20_000, "others do not wait for it")
         #expect(stalled.sink.bufferedBytesMax < (16 << 10) + (64 << 10) + 4096)
         #expect(test.hub.counters.slowWatchers == 50)
         #expect(test.hub.counters.pendingRevisions > 900_000)
         #expect(!test.isScheduled, "nothing to do until it reads")
+
         // When the client reads again, it gets all events in parts of limited size.
         var events = 0
         while stalled.sink.bufferedBytes > 0 {
@@ -168,12 +183,14 @@ import Testing
         let test = TestHub(store)
         let streams = (0..<1000).map { _ in TestStream(test.hub) }
         for stream in streams { stream.create("/registry/pods/", end: "/registry/pods0") }
+
         for index in 0..<30 {
             store.put(Bytes(utf8: "/registry/pods/\(index)"))
             store.put(Bytes(utf8: "/registry/nodes/\(index)"))
             if index % 3 == 0 { try test.publish(store) }
         }
         try test.publish(store)
+
         for stream in streams { #expect(stream.readEvents().count == 30) }
         #expect(test.hub.counters.eventsSent == 30_000)
     }
