@@ -82,7 +82,7 @@ import Testing
         let (ordinary, expected) = try run(largeFrom: .max, sweeps: false)
 
         #expect(large == ordinary)
-        #expect(large.revisions[0].deletions?.count == 2)
+        #expect(large.revisions.first?.deletions?.count == 2)
         #expect(Array(leased) == Array(expected))
         #expect(expected.allSatisfy { leased.contains($0) })
         #expect(!leased.contains("0"))

@@ -385,7 +385,7 @@ import Testing
         #expect(world.outcome(put, at: survivor) != nil)
         let state = survivor.core!.stateMachine.published.withLock { $0 }
         #expect(state.members.map(\.id) == [survivor.id])
-        #expect(state.members[0].isLearner == false)
+        #expect(state.members.first?.isLearner == false)
         #expect(state.removed.count == (seed % 2 == 0 ? 3 : 2))
 
         survivor.flags.forceNewCluster = false
