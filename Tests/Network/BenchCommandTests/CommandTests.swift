@@ -10,17 +10,23 @@ import Testing
 
 @testable import martlet_bench
 
+/// The options of `martlet-bench`, and the keys that a run leaves in the store.
 struct CommandTests {
     @Test("a workload's help lists the options that it has, with its own defaults")
     func help() {
         let put = PutCommand.helpMessage(includeHidden: false, columns: 200)
-        #expect(put.contains("--key-size") && put.contains("each connection. (default: 100)"))
+        #expect(put.contains("--key-size"))
+        #expect(put.contains("each connection. (default: 100)"))
         for option in ["--consistency", "--no-fill", "--watchers", "--objects", "--limit"] {
             #expect(!put.contains(option), "put has no \(option)")
         }
+
         let list = ListCommand.helpMessage(includeHidden: false, columns: 200)
-        #expect(list.contains("--consistency") && !list.contains("--key-size") && !list.contains("--sequential-keys"))
+        #expect(list.contains("--consistency"))
+        #expect(!list.contains("--key-size"))
+        #expect(!list.contains("--sequential-keys"))
         #expect(list.contains("Calls in flight on each connection. (default: 1)"))
+
         #expect(WatchCommand.helpMessage(includeHidden: false, columns: 200).contains("0 for none. (default: 500"))
         #expect(!KubeCommand.helpMessage(includeHidden: false, columns: 200).contains("--val-size"))
     }
@@ -28,9 +34,15 @@ struct CommandTests {
     @Test("a run is bounded by time unless a number of calls is given")
     func bounds() throws {
         let plain = try LoadOptions<StandardDefaults>.parse([]).settings
-        #expect(plain.total == nil && plain.duration == .seconds(10) && plain.clients == 100)
+        #expect(plain.total == nil)
+        #expect(plain.duration == .seconds(10))
+        #expect(plain.clients == 100)
+
         let counted = try LoadOptions<StandardDefaults>.parse(["--total", "5", "--clients", "7"]).settings
-        #expect(counted.total == 5 && counted.duration == nil && counted.clients == 7)
+        #expect(counted.total == 5)
+        #expect(counted.duration == nil)
+        #expect(counted.clients == 7)
+
         #expect(throws: (any Error).self) { try KeyOptions.parse(["--key-size", "1", "--key-space-size", "37"]) }
     }
 
@@ -66,7 +78,9 @@ struct CommandTests {
     func workDirectory() throws {
         let options = try CompareOptions.parse(["--martlet", "a", "--etcd", "b", "--work", "work"])
         let directories = Set((0..<2).map { _ in options.paths(isMartlet: false).directory })
-        #expect(directories.count == 2 && directories.allSatisfy { $0.hasPrefix("work/etcd-") })
+
+        #expect(directories.count == 2)
+        #expect(directories.allSatisfy { $0.hasPrefix("work/etcd-") })
     }
 
     @Test("kube deletes no key that another client writes during a run, or after one that was killed")
@@ -125,6 +139,7 @@ struct CommandTests {
                 request.countOnly = true
                 return try await client.range(request).count
             }
+
             let log = server.folder.path("bench")
             let bench = try ChildProcess(
                 [
@@ -135,6 +150,7 @@ struct CommandTests {
                 try #require(bench.exitStatus == nil, "\(Shell.read(log))")
                 try await Task.sleep(for: .milliseconds(20))
             }
+
             bench.signal(signal)
             #expect(await bench.wait(atMost: .seconds(60)) == 128 + signal)
             #expect(try await keyCount() == 0)

@@ -29,6 +29,7 @@ private struct LinkModel {
         if isCompressed != was { changes += 1 }
         frames += 1
         if isCompressed { compressedFrames += 1 }
+
         pass(Self.frameBytes / (isCompressed ? Self.compressedRate : Self.storedRate))
         waiting += isCompressed ? Self.frameBytes / Self.ratio : Self.frameBytes
         // The window is full, so the sender waits for room.
@@ -51,12 +52,14 @@ private struct LinkModel {
     }
 }
 
+/// A sender compresses snapshot frames only while the link is slower than the compressor.
 @Suite struct FrameCompressionTests {
     @Test(arguments: [1e5, 1e6, 1e7, 4e7]) func aSlowLinkGetsCompressedFrames(linkRate: Double) {
         var model = LinkModel(linkRate: linkRate)
         model.makeFrames(20)
         let before = (frames: model.frames, compressed: model.compressedFrames)
         #expect(before.frames - before.compressed <= 9, "no more than fill the link's window up to the mark")
+
         model.makeFrames(4000)
         #expect(model.compressedFrames - before.compressed == model.frames - before.frames)
         #expect(model.contentRate > 0.99 * linkRate * LinkModel.ratio)
@@ -74,6 +77,7 @@ private struct LinkModel {
     func nobodyWaitsForTheCompressor(linkRate: Double) {
         var model = LinkModel(linkRate: linkRate)
         model.makeFrames(4000)
+
         #expect(model.contentRate > 0.97 * model.bestFixedRate)
         #expect(model.changes < model.frames / 4, "it changes its mind with every frame")
     }
@@ -86,6 +90,7 @@ private struct LinkModel {
             model.linkRate = isSlow ? 1e6 * Double(random.next(in: 1..<30)) : 1e9 * Double(random.next(in: 2..<10))
             // Lets the sender adapt, which takes about one window of data.
             model.makeFrames(40)
+
             let before = model.compressedFrames
             model.makeFrames(100)
             #expect(model.compressedFrames - before == (isSlow ? 100 : 0))

@@ -30,6 +30,7 @@ import Testing
         // `isConnected` is true only after an answer. Before that, `b` may not accept the connection, and messages on
         // it are lost.
         #expect(try await eventually { a.isConnected(to: b) && b.isConnected(to: a) })
+
         a.network.send([a.heartbeat(to: b, 1)])
         #expect(try await eventually { b.received(from: a).count == 1 })
         await a.network.stop()
@@ -39,6 +40,7 @@ import Testing
         let b = try await TestMember(2)
         var random = PRNG(seed: 1)
         let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
+
         for attempt in 0..<60 {
             let channel = try await ClientBootstrap(group: group).connect(host: "127.0.0.1", port: b.port).get()
             var bytes = attempt % 2 == 0 ? preface : []
@@ -46,6 +48,7 @@ import Testing
             try? await channel.writeAndFlush(ByteBuffer(bytes: bytes)).get()
             if attempt % 3 == 0 { try? await channel.close() }
         }
+
         try await expectWell(b)
         await b.network.stop()
     }
@@ -56,8 +59,10 @@ import Testing
         for _ in 0..<100 {
             channels.append(try await ClientBootstrap(group: group).connect(host: "127.0.0.1", port: b.port).get())
         }
+
         let open = channels
         #expect(try await eventually { open.count(where: \.isActive) <= 20 })
+
         for channel in channels { try? await channel.close() }
         try await expectWell(b)
         await b.network.stop()
@@ -68,6 +73,7 @@ import Testing
         let b = try await TestMember(2) { $0.limits.callBytesMax = 1 << 20 }
         let connection = try await connect(to: b)
         let large = [UInt8](repeating: 1, count: 2 << 20)
+
         for (path, headers, code) in [
             (PeerProtocol.membersPath, [], RPCCode.resourceExhausted),
             (PeerProtocol.callPath, [], .invalidArgument),
@@ -80,6 +86,7 @@ import Testing
             }
             #expect(status?.code == code, "\(String(describing: status))")
         }
+
         connection.close()
         try await expectWell(b)
         await b.network.stop()
@@ -90,6 +97,7 @@ import Testing
         let b = try await TestMember(2)
         let connection = try await connect(to: b)
         let stream = connection.channel.stream(PeerProtocol.messagesPath, metadata: metadata(to: b))
+
         var random = PRNG(seed: seed)
         var good = Message(type: .append, to: b.id, from: MemberID(1), term: Term(1))
         good.entries = [Entry(term: Term(1), index: LogIndex(1), payload: "abc")]
@@ -97,11 +105,14 @@ import Testing
         var bytes = Bytes(count: PeerProtocol.batchSize(messages)) { PeerProtocol.writeBatch(messages, to: $0) }.array
         bytes.removeLast(random.next(in: 1..<bytes.count))
         if random.chance(oneIn: 2) { bytes[random.next(in: 0..<bytes.count)] = UInt8(random.next(in: 0..<256)) }
+
         // The first message may end the call before the second one is sent.
         try await stream.send(bytes)
         try? await stream.send([0x0f, 0xff])
+
         await #expect(throws: RPCStatus(.invalidArgument, "malformed messages")) { try await stream.next() }
         #expect(b.log.lines("refused a peer", "peer=1", "malformed messages").count == 1)
+
         connection.close()
         await b.network.stop()
     }
@@ -111,11 +122,14 @@ import Testing
         let connection = try await connect(to: b)
         let first = connection.channel.stream(PeerProtocol.messagesPath, metadata: metadata(to: b))
         try await first.send([])
+
         let second = connection.channel.stream(PeerProtocol.messagesPath, metadata: metadata(to: b))
         try await second.send([])
         await #expect(throws: PeerProtocol.replaced) { try await first.next() }
+
         second.finishSending()
         #expect(try await second.next() == [])
+
         connection.close()
         await b.network.stop()
     }
@@ -145,6 +159,7 @@ import Testing
         let sinks = try TestSinks()
         b.receives(into: sinks)
         let connection = try await connect(to: b)
+
         let data = part { $0.data = "abc" }
         let cases: [([[UInt8]], RPCCode)] = [
             ([data], .invalidArgument), ([[0xff]], .invalidArgument), ([begin(b, id: 0)], .invalidArgument),
@@ -155,17 +170,25 @@ import Testing
             ([begin(b, id: 9), part { $0.data = "not a snapshot, as is to be seen from its first bytes" }], .dataLoss),
             ([begin(b, id: 10), part { $0.isEnd = true }], .dataLoss),
         ]
+
         for (parts, code) in cases {
             let stream = connection.channel.stream(PeerProtocol.snapshotPath, metadata: metadata(to: b))
             for part in parts { try? await stream.send(part) }
+
             var outcome: RPCStatus?
-            do throws(RPCStatus) { while try await stream.next() != nil {} } catch { outcome = error }
+            do throws(RPCStatus) {
+                while try await stream.next() != nil {}
+            } catch {
+                outcome = error
+            }
             #expect(outcome?.code == code, "\(String(describing: outcome)) for \(parts.count) parts")
         }
+
         connection.close()
         await b.network.stop()
         let state = sinks.state.withLockedValue { $0 }
-        #expect(state.begun == state.aborted && state.finished.isEmpty)
+        #expect(state.begun == state.aborted)
+        #expect(state.finished.isEmpty)
     }
 
     /// A sender that ignores missing acknowledgements is slowed down.
@@ -175,6 +198,7 @@ import Testing
         b.recorder[\.beginSnapshot] = { _, _ in StuckSink { while !mayGoOn.withLockedValue({ $0 }) { usleep(1000) } } }
         let connection = try await connect(to: b)
         let stream = connection.channel.stream(PeerProtocol.snapshotPath, metadata: metadata(to: b))
+
         let sent = NIOLockedValueBox(0)
         let first = begin(b)
         let flood = Task {
@@ -189,15 +213,19 @@ import Testing
                 sent.withLockedValue { $0 += 100_000 }
             }
         }
+
         #expect(try await eventually { sent.withLockedValue { $0 } > 2 << 20 })
+        // Waits until the sender makes no more progress.
         var last = -1
         while sent.withLockedValue({ $0 }) != last {
             last = sent.withLockedValue { $0 }
             try await Task.sleep(nanoseconds: 300_000_000)
         }
+
         // The limit covers two windows, HTTP/2's window for the stream, and the sender's own buffer.
         let bound: Int = 2 * (2 << 20) + (1 << 20) + (1 << 20) + 400_000
         #expect(last <= bound)
+
         mayGoOn.withLockedValue { $0 = true }
         try await flood.value
         stream.cancel()

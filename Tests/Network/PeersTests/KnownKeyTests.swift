@@ -15,18 +15,24 @@ import Testing
         admitsByKey: Bool = true, knowsItsKey: Bool = true, isExpired: Bool = false
     ) async throws -> String? {
         let files = try PeerFiles()
-        let (own, moved) = (try files.issue("m1"), try files.issue("m2", hosts: ["10.0.0.2"], isExpired: isExpired))
+        let own = try files.issue("m1")
+        let moved = try files.issue("m2", hosts: ["10.0.0.2"], isExpired: isExpired)
         let member = try await TestMember(2, tls: files.tls("m2") { $0.admitsByKey = true })
+
         let keys = MemberKeys()
         keys.set([member.id: (knowsItsKey ? moved : own).keyDigest])
         var limits = PeerLimits()
         limits.connectTimeout = .seconds(30)
         let security = try PeerSecurity(files.tls("m1") { $0.admitsByKey = admitsByKey }, logger: Logger(label: ""))
         let dialer = PeerDialer(security: security, limits: limits, keys: keys)
+
         var failure: String?
         do {
             try await dialer.connect(ServerURL(member.url), on: group.next(), member: member.id).close()
-        } catch let status as RPCStatus { failure = status.message }
+        } catch let status as RPCStatus {
+            failure = status.message
+        }
+
         await member.network.stop()
         return failure
     }

@@ -19,6 +19,7 @@ import Testing
             try files.issue("m1")
             try files.issue("m2")
         }
+
         let nobody = try ReservedPort()
         let a = try await TestMember(1, tls: tls ? files.tls("m1") : nil)
         let b = try await TestMember(2, tls: tls ? files.tls("m2") : nil)
@@ -26,7 +27,9 @@ import Testing
         a.knows((b, b.url))
         #expect(
             try await eventually { a.isConnected(to: b) && b.isConnected(to: a) }, "\(a.log.lines()) \(b.log.lines())")
+
         try await body(a, b)
+
         await a.network.stop()
         await b.network.stop()
     }
@@ -37,8 +40,10 @@ import Testing
             b.network.send(messages)
             #expect(try await eventually { a.received(from: b).count == messages.count })
             #expect(a.received(from: b) == messages)
+
             a.network.send([a.heartbeat(to: b, 1)])
             #expect(try await eventually { b.received(from: a).count == 1 })
+
             let answer = try await b.network.call(to: a.id, method: 1, body: Bytes(utf8: "abc"), timeout: .seconds(60))
             #expect(answer == Bytes(utf8: "cba"))
             #expect(a.recorder[\.probes][b.id]?.last == Bytes(utf8: "m2 to 1"))
@@ -51,7 +56,9 @@ import Testing
             let image = try Image.kubernetes(objects: 3000, seed: 1)
             a.receives(into: sinks)
             b.sends(image)
+
             b.network.send([b.snapshotRequest(to: a)])
+
             #expect(try await eventually { b.results == [true] })
             #expect(try sinks.totals() == Image.totals(image.backend))
         }
@@ -63,8 +70,10 @@ import Testing
                 // When `a` drops its links, the connections that it has lent to `b` close too.
                 a.network.setMembers([])
                 #expect(try await eventually { !b.isConnected(to: a) })
+
                 a.knows((b, b.url))
                 #expect(try await eventually { a.isConnected(to: b) && b.isConnected(to: a) })
+
                 b.network.send([b.heartbeat(to: a, round)])
                 #expect(try await eventually { a.received(from: b).count == round })
             }
@@ -75,18 +84,23 @@ import Testing
         try await withPair { (a, b) async throws in
             b.knows((a, a.url))
             #expect(try await eventually { b.log.lines("peer became active").contains { $0.contains(a.url) } })
+
             b.network.send([b.heartbeat(to: a, 1)])
             #expect(try await eventually { a.received(from: b).count == 1 })
         }
     }
 
     @Test func nothingIsLentToAMemberThatDials() async throws {
-        let (a, b) = (try await TestMember(1), try await TestMember(2))
+        let a = try await TestMember(1)
+        let b = try await TestMember(2)
         TestMember.introduce(a, b)
         #expect(try await eventually { a.isConnected(to: b) && b.isConnected(to: a) })
+
         let probes = a.recorder[\.probes][b.id]?.count ?? 0
         #expect(try await eventually { a.recorder[\.probes][b.id]?.count ?? 0 > probes + 12 })
-        #expect(b.log.lines("lent").isEmpty && a.log.lines("lent").isEmpty)
+        #expect(b.log.lines("lent").isEmpty)
+        #expect(a.log.lines("lent").isEmpty)
+
         await a.network.stop()
         await b.network.stop()
     }

@@ -7,6 +7,7 @@ import Testing
 
 @testable import MartletPeers
 
+/// The bounded queue of messages for one peer.
 @Suite struct MessageQueueTests {
     static func limits() -> PeerLimits {
         var limits = PeerLimits()
@@ -18,18 +19,22 @@ import Testing
     @Test func holdsToItsBounds() {
         let limits = Self.limits()
         var queue = MessageQueue()
+
         var bulk = 0
         while queue.admits(bytes: 500 + MessageQueue.overheadBytes, isBulk: true, limits) {
             queue.append(Bytes([UInt8](repeating: 1, count: 500)), isBulk: true)
             bulk += 1
         }
-        #expect(bulk == 10_000 / 564 && queue.queuedBytes <= limits.queuedBytesMax)
+        #expect(bulk == 10_000 / 564)
+        #expect(queue.queuedBytes <= limits.queuedBytesMax)
+
         var control = 0
         while queue.admits(bytes: 50 + MessageQueue.overheadBytes, isBulk: false, limits) {
             queue.append(Bytes([UInt8](repeating: 2, count: 50)), isBulk: false)
             control += 1
         }
-        #expect(control > 8 && queue.queuedBytes <= limits.queuedBytesMax + limits.controlBytesMax)
+        #expect(control > 8)
+        #expect(queue.queuedBytes <= limits.queuedBytesMax + limits.controlBytesMax)
         #expect(!queue.admits(bytes: 564, isBulk: true, limits))
     }
 
@@ -44,6 +49,7 @@ import Testing
         var queue = MessageQueue()
         var expected: [Bytes] = []
         var taken: [Bytes] = []
+
         for number in 0..<200 {
             let bytes = Bytes([UInt8](repeating: UInt8(number & 255), count: random.next(in: 0..<400)))
             queue.append(bytes, isBulk: random.chance(oneIn: 2))
@@ -54,13 +60,16 @@ import Testing
                 taken += batch
             }
         }
+
         while !queue.isEmpty { taken += queue.takeBatch(bytesMax: 300) }
-        #expect(taken == expected && queue.queuedBytes == 0)
+        #expect(taken == expected)
+        #expect(queue.queuedBytes == 0)
     }
 
     @Test func shedsBulkAndOldControl() {
         var queue = MessageQueue()
         for number in 0..<100 { queue.append(Bytes([UInt8(number)]), isBulk: number % 2 == 0) }
+
         #expect(queue.shed(controlMax: 10) == 90)
         let kept: [UInt8] = queue.takeBatch(bytesMax: 100).map { $0[0] }
         #expect(kept == Array(stride(from: UInt8(81), to: 101, by: 2)))
@@ -68,6 +77,7 @@ import Testing
     }
 }
 
+/// A message for several peers is encoded once.
 @Suite struct SharedEncodingTests {
     private func append(to: UInt64, index: UInt64 = 5, commit: UInt64 = 4, term: UInt64 = 2) -> Message {
         Message(
@@ -81,11 +91,14 @@ import Testing
             count += 1
             return TestCodec.encode(message)
         }
+
         let first = encoding.bytes(of: append(to: 2))
         var copy = append(to: 3)
         copy.echo = 7
-        #expect(encoding.bytes(of: copy) == first && count == 1)
+        #expect(encoding.bytes(of: copy) == first)
+        #expect(count == 1)
         #expect(try first.withUnsafeBytes { try TestCodec.decode($0) }.to == .none)
+
         for other in [append(to: 3, commit: 5), append(to: 3, index: 6), append(to: 3, index: 6, term: 1)] {
             let decoded = try encoding.bytes(of: other).withUnsafeBytes { try TestCodec.decode($0) }
             var expected = other
@@ -93,6 +106,7 @@ import Testing
             #expect(decoded == expected)
         }
         #expect(count == 4)
+
         // Heartbeats differ from member to member.
         let beat = Message(type: .heartbeat, to: MemberID(2), from: MemberID(1), commit: LogIndex(1))
         _ = encoding.bytes(of: beat)
@@ -101,6 +115,7 @@ import Testing
     }
 }
 
+/// Repeated failures do not flood the log.
 @Suite struct ReasonLogTests {
     @Test func aReasonIsLoggedWhenItChanges() {
         let log = ReasonLog()
@@ -108,7 +123,9 @@ import Testing
         #expect(!log.shouldLog("a", "x"))
         #expect(log.shouldLog("b", "x"))
         #expect(log.shouldLog("a", "y"))
-        #expect(log.recovered("a") && !log.recovered("a"))
+
+        #expect(log.recovered("a"))
+        #expect(!log.recovered("a"))
         #expect(log.shouldLog("a", "y"))
     }
 
@@ -131,6 +148,7 @@ import Testing
     }
 }
 
+/// The encodings of the peer protocol, and the statistics of its probes.
 @Suite struct ProtocolTests {
     @Test func batchesComeApartAsTheyWerePut() throws {
         let messages: [Bytes] = ["a", "", Bytes([UInt8](repeating: 7, count: 70_000))]
@@ -138,6 +156,7 @@ import Testing
             let batch = Bytes(count: PeerProtocol.batchSize(messages, echo: echo)) {
                 PeerProtocol.writeBatch(messages, echo: echo, to: $0)
             }
+
             var found: [Bytes] = []
             try batch.withUnsafeBytes { try PeerProtocol.forEachMessage(of: $0) { found.append(Bytes(copying: $0)) } }
             #expect(found == messages)
@@ -165,11 +184,17 @@ import Testing
         part.message = "m"
         part.data = "d"
         part.isEnd = true
+
         let copy = try part.encoded().withUnsafeBytes { try SnapshotPart(decoding: $0) }
-        #expect(copy.id == part.id && copy.offset == part.offset && copy.isEnd)
-        #expect(copy.message == part.message && copy.data == part.data)
+        #expect(copy.id == part.id)
+        #expect(copy.offset == part.offset)
+        #expect(copy.isEnd)
+        #expect(copy.message == part.message)
+        #expect(copy.data == part.data)
+
         let answer = SnapshotAcknowledgement(consumed: 77, isDone: true)
         #expect(try answer.encoded().withUnsafeBytes { try SnapshotAcknowledgement(decoding: $0) } == answer)
+
         let members = FetchedMembers(clusterID: 1, memberID: MemberID(.max), members: "abc")
         #expect(try members.encoded().withUnsafeBytes { try FetchedMembers(decoding: $0) } == members)
     }
@@ -178,6 +203,7 @@ import Testing
         var status = PeerStatus(member: MemberID(1), urls: [])
         status.note(roundTrip: .milliseconds(8))
         #expect(status.roundTripNanoseconds == 8_000_000)
+
         status.note(roundTrip: .microseconds(50))
         status.note(roundTrip: .seconds(100))
         let counted: [Int] = status.roundTripCounts.indices.filter { status.roundTripCounts[$0] == 1 }

@@ -32,6 +32,7 @@ final class Proxy: Sendable {
                 return proxy.accept(channel, port)
             }
             .bind(host: "127.0.0.1", port: 0).get()
+
         let proxy = Proxy(listener)
         holder.withLockedValue { $0 = proxy }
         return proxy
@@ -45,6 +46,7 @@ final class Proxy: Sendable {
     private func accept(_ channel: any Channel, _ port: Int) -> EventLoopFuture<Void> {
         let (refuses, epoch) = state.withLockedValue { ($0.refuses, $0.cuts) }
         if refuses { return channel.close() }
+
         return ClientBootstrap(group: channel.eventLoop).channelOption(.autoRead, value: false)
             .connect(host: "127.0.0.1", port: port).flatMap { server in
                 // A cut that happened in the meantime also applies to this connection.
@@ -57,6 +59,7 @@ final class Proxy: Sendable {
                     server.close(promise: nil)
                     return channel.close()
                 }
+
                 return channel.eventLoop.makeCompletedFuture {
                     for (from, to, counts) in [(channel, server, true), (server, channel, false)] {
                         let forwarder = Forwarder(to: to, proxy: self, counts: counts, epoch: epoch)
@@ -116,12 +119,14 @@ final class Proxy: Sendable {
                 state.held.append(forward)
                 return .keep
             }
+
             state.forwardedBytes += bytes
             guard state.cutsLeft > 0, state.forwardedBytes >= state.cutEvery else { return .forward }
             state.cutsLeft -= 1
             state.forwardedBytes = 0
             return .cut
         }
+
         switch verdict {
         case .forward: forward()
         case .keep: break
@@ -153,7 +158,8 @@ private final class Forwarder: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
-        let (channel, other) = (context.channel, other)
+        let channel = context.channel
+        let other = other
         proxy.pass(counts ? bytes.readableBytes : 0, epoch: epoch) {
             // The next read waits for this write, so the proxy holds one buffer for each direction.
             other.writeAndFlush(bytes).whenComplete { _ in channel.read() }

@@ -39,11 +39,13 @@ final class Image: Sendable {
         let (directory, backend) = try open()
         var random = PRNG(seed: seed)
         let store = try Store.open(backend: backend)
+
         for number in 0..<objects {
             let pod = KubernetesObject.pod(number, &random)
             try put(pod.key, pod.value, store)
             store.entryApplied(index: store.appliedIndex.advanced(by: 1), term: Term(7))
         }
+
         while let batch = store.nextBatch(maxBytes: 8 << 20) {
             try backend.commit(batch)
             store.persisted(batch)
@@ -56,6 +58,7 @@ final class Image: Sendable {
         let (directory, backend) = try open()
         var random = PRNG(seed: seed)
         let store = try Store.open(backend: backend)
+
         var value = [UInt64](repeating: 0, count: 12_500)
         for number in 0..<bytes / 100_000 {
             for index in stride(from: 0, to: value.count, by: 50) { value[index] = random.next() }
@@ -69,6 +72,7 @@ final class Image: Sendable {
                 }
             }
         }
+
         while let batch = store.nextBatch(maxBytes: 8 << 20) {
             try backend.commit(batch)
             store.persisted(batch)
@@ -120,6 +124,7 @@ enum KubernetesObject {
             while text.count < digits { text += String(random.next(), radix: 16) }
             return String(text.prefix(digits))
         }
+
         let app = "service-\(random.next(in: 0..<40))"
         let namespace = "team-\(random.next(in: 0..<12))"
         let name = "\(app)-\(hex(10))-\(hex(5))"
@@ -131,6 +136,7 @@ enum KubernetesObject {
             "f:metadata", "f:labels", "f:spec", "f:containers", "f:image", "f:resources", "f:status", "f:phase",
         ]
         .map { "\"\($0)\":{\".\":{}}" }.joined(separator: ",")
+
         let value = """
             {"apiVersion":"v1","kind":"Pod","metadata":{"name":"\(name)","generateName":"\(app)-",\
             "namespace":"\(namespace)",\

@@ -16,16 +16,20 @@ extension ChaosClients {
     func compact(_ generator: PRNG) async {
         var random = generator
         var last: Int64 = 1
+
         while !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(random.next(in: 100..<1200)))
+
             // The event at a watcher's position also needs the state before it.
             let needed = positions.withLockedValue { $0.min() ?? 2 } - 2
             let revision = needed - Int64(random.next(in: 0..<Self.compactionLag))
             // Some requests have an old revision and must be refused.
             guard revision > max(1, last - 20) else { continue }
+
             let members = cluster.members
             let member = members[random.next(in: 0..<members.count)]
             let client = client(member)
+
             compactions.withLockedValue { $0 += 1 }
             if case .compacted = await call(.compact(revision), client, member) {
                 last = max(last, revision)
@@ -42,6 +46,7 @@ extension ChaosClients {
         let start = max(2, floor + Int64(random.next(in: 0..<60)) - 40)
         let client = client(member)
         let pid = member.server.pid
+
         if case .read = await call(.read(from: Self.prefix, upTo: nil, isSerializable: false), client, member),
             let stream = try? await client.watch(EtcdClient.watchRequest(Self.prefix, from: start))
         {
@@ -49,6 +54,7 @@ extension ChaosClients {
                 try? await Task.sleep(for: .milliseconds(Self.patience.nanoseconds / 1_000_000))
                 stream.cancel()
             }
+
             if let outcome = await beginning(of: stream, from: start, member), pid == member.server.pid {
                 let end = NIODeadline.now().uptimeNanoseconds
                 history.note(
@@ -56,6 +62,7 @@ extension ChaosClients {
                         watcher: "a watch at \(member.name)", revision: start, floor: floor, end: end,
                         outcome: outcome))
             }
+
             limit.cancel()
             stream.cancel()
         }

@@ -27,19 +27,23 @@ extension ChaosClients {
         let id = history.newLease()
         let seconds = Int64(random.next(in: 2..<4))
         guard await grant(id, seconds, &random) else { return }
+
         var keys = (0..<3).map { Self.prefix + "z\(number)-\($0)" }
         if random.chance(oneIn: 2) { keys.removeLast(random.next(in: 1..<3)) }
         guard await attach(keys, to: id, number, &random) else { return }
+
         let renewals = random.next(in: 0..<12)
         for _ in 0..<renewals where !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(random.next(in: 50..<700)))
             guard await renew(id, &random) else { return }
+
             switch random.next(in: 0..<8) {
             case 0: if await !attach([keys[0]], to: id, number, &random) { return }
             case 1: _ = await attach([keys[0]], to: 0, number, &random)
             default: break
             }
         }
+
         if random.chance(oneIn: 4) { await revoke(id, &random) }
     }
 
@@ -54,6 +58,7 @@ extension ChaosClients {
         let members = cluster.members
         let member = members[random.next(in: 0..<members.count)]
         let client = client(member)
+
         do {
             let result = try await body(client, member)
             await client.close()
@@ -69,10 +74,12 @@ extension ChaosClients {
         grant.id = id
         grant.ttl = seconds
         let request = grant
+
         let begin = NIODeadline.now().uptimeNanoseconds
         note(id, since: begin, .asked)
         guard let granted = try? await atSomeMember(&random, { client, _ in try await client.leaseGrant(request) })
         else { return false }
+
         if granted.id != id || granted.ttl < seconds {
             history.violation("lease \(id) for \(seconds) s was granted as \(granted.id) for \(granted.ttl) s")
         }
@@ -87,6 +94,7 @@ extension ChaosClients {
         let outcome = try? await atSomeMember(&random) { client, member in
             await call(.put(changes), client, member)
         }
+
         guard case .refused(let text)? = outcome else { return true }
         note(id, since: begin, .missing("a write to it was refused: \(text)"))
         return false
@@ -98,6 +106,7 @@ extension ChaosClients {
         let answer = try? await atSomeMember(&random) { client, member in
             (member.name, try await Self.renew(id, client))
         }
+
         // There was no answer. The next step shows whether the lease still exists.
         guard let (member, seconds) = answer else { return true }
         note(id, since: begin, seconds > 0 ? .alive(seconds: seconds) : .missing("\(member) knows nothing of it"))
@@ -115,9 +124,11 @@ extension ChaosClients {
             limit.cancel()
             stream.cancel()
         }
+
         var request = Etcdserverpb_LeaseKeepAliveRequest()
         request.id = id
         try await stream.send(request)
+
         var iterator = stream.makeAsyncIterator()
         guard let answer = try await iterator.nextMessage(), answer.id == id else {
             throw TestFailure("no answer to a renewal")
@@ -129,6 +140,7 @@ extension ChaosClients {
         var revoke = Etcdserverpb_LeaseRevokeRequest()
         revoke.id = id
         let request = revoke
+
         let begin = NIODeadline.now().uptimeNanoseconds
         note(id, since: begin, .revoking)
         _ = try? await atSomeMember(&random) { client, _ in try await client.leaseRevoke(request) }

@@ -69,16 +69,19 @@ struct ChaosClients: Sendable {
         var random = generator
         var clients: [String: EtcdClient] = [:]
         var known: [String: Int64] = [:]
+
         while !Task.isCancelled {
             let members = cluster.members
             let member = members[random.next(in: 0..<members.count)]
             let client = clients[member.name] ?? client(member)
             clients[member.name] = client
+
             let request = request(number, known, &random)
             let outcome = await call(request, client, member)
             learn(request, outcome, &known)
             try? await Task.sleep(for: .milliseconds(random.next(in: 0..<8)))
         }
+
         for client in clients.values { await client.close() }
     }
 
@@ -97,6 +100,7 @@ struct ChaosClients: Sendable {
     private func request(_ number: Int, _ known: [String: Int64], _ random: inout PRNG) -> Operation.Request {
         let key = key(&random)
         let change = Change(key: key, value: history.newValue(client: number))
+
         switch random.next(in: 0..<100) {
         // Such a value has many blocks in the log. With peers, slow links could not carry it in time.
         case 0 where cluster.members.count == 1 && random.chance(oneIn: 4):
@@ -173,6 +177,7 @@ struct ChaosClients: Sendable {
         request.rangeEnd = Data((end ?? "").utf8)
         request.revision = revision
         request.serializable = isSerializable
+
         let response = try await client.range(request)
         return .read(response.header.revision, response.kvs.map(Row.init))
     }
@@ -220,10 +225,12 @@ struct ChaosClients: Sendable {
         compare.result = .equal
         compare.modRevision = expected
         request.compare = [compare]
+
         request.success = [putOperation(change)]
         var get = Etcdserverpb_RequestOp()
         get.requestRange.key = Data(change.key.utf8)
         request.failure = [get]
+
         let response = try await client.txn(request)
         return response.succeeded
             ? .written(response.header.revision)
@@ -239,10 +246,12 @@ struct ChaosClients: Sendable {
         var cursor = WatchCursor(from: 2)
         while !Task.isCancelled {
             if isAtGoal(cursor) { return }
+
             let members = cluster.members
             let member = members[random.next(in: 0..<members.count)]
             let client = client(member)
             let seconds = random.next(in: 1..<6)
+
             if let stream = try? await client.watch(EtcdClient.watchRequest(Self.prefix, from: cursor.next)) {
                 let limit = Task {
                     await Self.askForProgress(stream, every: .milliseconds(300), for: .seconds(seconds))
@@ -252,6 +261,7 @@ struct ChaosClients: Sendable {
                 limit.cancel()
                 stream.cancel()
             }
+
             await client.close()
             try? await Task.sleep(for: .milliseconds(20))
         }
@@ -261,10 +271,12 @@ struct ChaosClients: Sendable {
     func readAgain(at member: TestMember, through last: Int64) async throws {
         let all = Operation.Request.read(from: Self.prefix, upTo: Self.prefixEnd, isSerializable: false)
         guard case .read = await call(all, member.client, member) else { throw TestFailure("the last read has failed") }
+
         // The event of the compacted revision has lost its previous value.
         var cursor = WatchCursor(from: max(2, try await member.client.hashKV().compactRevision + 1))
         let stream = try await member.client.watch(EtcdClient.watchRequest(Self.prefix, from: cursor.next))
         defer { stream.cancel() }
+
         await follow(stream, 0, &cursor, "the last watch")
         if cursor.next <= last { history.violation("the last watch has stopped before revision \(cursor.next)") }
     }
@@ -275,6 +287,7 @@ struct ChaosClients: Sendable {
         let end = ContinuousClock.now + time
         var request = Etcdserverpb_WatchRequest()
         request.progressRequest = Etcdserverpb_WatchProgressRequest()
+
         while ContinuousClock.now < end, (try? await Task.sleep(for: pause)) != nil {
             try? await stream.send(request)
         }
@@ -290,6 +303,7 @@ struct ChaosClients: Sendable {
         let start = cursor.next
         var isFirst = true
         var iterator = stream.makeAsyncIterator()
+
         while let response = try? await iterator.nextMessage() {
             let now = NIODeadline.now().uptimeNanoseconds
             if response.canceled {
@@ -302,6 +316,7 @@ struct ChaosClients: Sendable {
                 }
                 return
             }
+
             if isFirst, let first = response.events.first {
                 isFirst = false
                 history.note(
@@ -309,6 +324,7 @@ struct ChaosClients: Sendable {
                         watcher: watcher, revision: start, floor: 0, end: now,
                         outcome: .events(first: first.kv.modRevision)))
             }
+
             do throws(WatchCursor.Fault) {
                 for step in try cursor.take(response) {
                     history.watched(step.revision, step.changes, step.rows, by: watcher, at: now)
@@ -316,6 +332,7 @@ struct ChaosClients: Sendable {
             } catch {
                 return history.violation("\(watcher), from \(start): \(error)")
             }
+
             let next = cursor.next
             positions.withLockedValue { $0[number] = next }
             if isAtGoal(cursor) { return }

@@ -25,6 +25,7 @@ struct ChaosRun {
             members, hasLinks: true, hasDisks: mayMount && members == 3,
             hasSlowDisks: await SlowDisk.isAvailable)
         var nemesis = try Nemesis(cluster, seed: seed &* 10 &+ UInt64(members), first: faults)
+
         do {
             try await run(cluster, &nemesis, time)
         } catch {
@@ -33,6 +34,7 @@ struct ChaosRun {
             let timeline = nemesis.timeline.suffix(40).joined(separator: "\n")
             throw TestFailure("\(members) members, seed \(seed): \(error)\n\(timeline)\n\(tails)")
         }
+
         await cluster.discard()
     }
 
@@ -45,26 +47,32 @@ struct ChaosRun {
             writing.cancel()
             watching.cancel()
         }
+
         try await nemesis.run(until: .now + time)
+
         // All faults have ended. The cluster must serve again, and all members must catch up.
         for member in cluster.members { try await member.server.waitUntilServing() }
         try await eventually("more than 500 calls are answered") { history.answeredCount > 500 }
         writing.cancel()
         await writing.value
+
         let client = cluster.client()
         try await eventually("leases that nobody renews end") {
             (try? await client.leaseLeases())?.leases.isEmpty ?? false
         }
+
         // Gets the final revision with a read. A write would add a revision that the watchers never see, because they
         // do not watch this key.
         let last = try await client.get("after the storm").header.revision
         await client.close()
+
         clients.goal.withLockedValue { $0 = last }
         try await eventually("the watchers see everything") {
             history.events.count >= last - 1 || !history.violations.isEmpty
         }
         watching.cancel()
         await watching.value
+
         try await cluster.waitUntilEqual()
         if members == 1 { try await checkRestarts(of: cluster[0]) }
         try await clients.readAgain(at: cluster[0], through: last)
@@ -73,6 +81,7 @@ struct ChaosRun {
         if !violations.isEmpty {
             throw TestFailure("\(violations.count) violations:\n" + violations.prefix(10).joined(separator: "\n"))
         }
+
         print(
             "chaos: \(members) members, seed \(seed): \(nemesis.timeline.count) faults, \(history.operations.count) calls, "
                 + "\(history.answeredCount) answered, \(last) revisions; \(ChaosTally(history)); links: \(linkFaults(nemesis))"
@@ -88,6 +97,7 @@ struct ChaosRun {
         var revoke = Etcdserverpb_LeaseRevokeRequest()
         revoke.id = try await member.client.leaseGrant(grant).id
         _ = try await member.client.leaseRevoke(revoke)
+
         let before = try await member.client.hashKV()
         for isClean in [false, true] {
             if isClean {
@@ -98,8 +108,10 @@ struct ChaosRun {
             }
             try await member.server.start()
             try await member.waitUntilAnswering()
+
             let after = try await member.client.hashKV()
-            #expect(after.hash == before.hash && after.compactRevision == before.compactRevision)
+            #expect(after.hash == before.hash)
+            #expect(after.compactRevision == before.compactRevision)
             #expect(try await member.client.leaseLeases().leases.map(\.id) == [kept])
         }
     }
@@ -130,6 +142,7 @@ private struct ChaosTally: CustomStringConvertible {
             case .asked, .revoking: break
             }
         }
+
         for operation in history.operations {
             switch operation.outcome {
             case .compacted: compactions += 1
@@ -137,6 +150,7 @@ private struct ChaosTally: CustomStringConvertible {
             case .written, .unchanged, .read, .refused, .unknown: break
             }
         }
+
         for start in history.watchStarts {
             if case .compacted = start.outcome { compactedWatches += 1 } else { begunWatches += 1 }
         }

@@ -28,6 +28,7 @@ extension ClusterTests {
     func chaos() async throws {
         let end = ContinuousClock.now + Soak.duration
         var seed = ChaosRun.chosenSeed
+
         while ContinuousClock.now < end {
             // A new cluster every few minutes keeps the history small enough for the check.
             let members = [1, 3, 5][Int(seed % 3)]

@@ -75,6 +75,7 @@ struct Nemesis {
             if deck.isEmpty { deck = first.shuffled(using: &random) }
             try await make(deck.removeFirst())
         }
+
         for fault in missing { try await make(fault) }
         try await mend()
     }
@@ -84,6 +85,7 @@ struct Nemesis {
         let effects = links.effects
         try await cause(fault)
         if !fault.isOfLinks || links.effects != effects { made[fault, default: 0] += 1 }
+
         try await mend()
         try await pause(milliseconds: 100..<2500)
     }
@@ -159,6 +161,7 @@ struct Nemesis {
         note("kill \(member.name)")
         await member.server.killHard()
         try await pause(milliseconds: 0..<3000)
+
         // Sometimes kills a second member. A cluster of three then has no quorum.
         if random.chance(oneIn: 4) {
             let other = anyMember()
@@ -171,6 +174,7 @@ struct Nemesis {
     private mutating func killWhileStarting(_ member: TestMember) async throws {
         note("kill \(member.name), also while it starts")
         await member.server.killHard()
+
         repeat {
             try member.server.launch()
             try await pause(milliseconds: 0..<150)
@@ -180,10 +184,12 @@ struct Nemesis {
 
     /// Kills the member during the next compaction, or shortly afterwards. A new store has none for some time.
     private mutating func killWhileCompacting(_ member: TestMember) async throws {
-        let (before, deadline) = (compactions.withLockedValue { $0 }, ContinuousClock.now + .seconds(5))
+        let before = compactions.withLockedValue { $0 }
+        let deadline = ContinuousClock.now + .seconds(5)
         while compactions.withLockedValue({ $0 }) == before, ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(1))
         }
+
         try await pause(milliseconds: 0..<30)
         note("kill \(member.name) at a compaction")
         await member.server.killHard()
@@ -212,6 +218,7 @@ struct Nemesis {
         let sync = random.next(in: milliseconds)
         let write = random.chance(oneIn: 4) ? random.next(in: 1..<20) : 0
         note("syncs of \(members.map(\.name)) take \(sync) ms, writes \(write) ms")
+
         for disk in disks { try disk.set(sync: .milliseconds(sync), write: .milliseconds(write)) }
         try await pause(milliseconds: 500..<5000)
         if random.chance(oneIn: 4) { await anyMember().server.killHard() }
@@ -220,6 +227,7 @@ struct Nemesis {
     /// Fills the member's disk. The member must keep running.
     private mutating func fill(_ member: TestMember) async throws {
         guard let disk = member.disk else { return try await kill(member) }
+
         note("fill the disk of \(member.name)")
         try await disk.fill()
         try await pause(milliseconds: 100..<4000)
@@ -231,6 +239,7 @@ struct Nemesis {
         let leader = await leaderOrAny()
         let target = anyMember()
         note("move leadership from \(leader.name) to \(target.name)")
+
         guard let id = (await target.status())?.header.memberID else { return }
         // The transfer may be refused, or may fail.
         _ = try? await leader.client.moveLeader(to: id)
@@ -242,6 +251,7 @@ struct Nemesis {
         guard let id = (await victim.status())?.header.memberID else { return }
         let others = cluster.members.filter { $0 !== victim }
         let client = cluster.client(others, timeoutSeconds: 5)
+
         if random.chance(oneIn: 2) { await victim.server.killHard() }
         note("replace \(victim.name)")
         try await eventually("\(victim.name) is removed") {
@@ -253,10 +263,12 @@ struct Nemesis {
                 return error.message == "etcdserver: member not found"
             }
         }
+
         if victim.isRunning, await victim.server.waitForEnd(within: .seconds(60)) == nil {
             throw TestFailure("\(victim.name) runs on after its removal")
         }
         await cluster.forget(victim)
+
         let newcomer = try await cluster.newcomer()
         note("\(newcomer.name) joins")
         var add = Etcdserverpb_MemberAddRequest()
@@ -268,8 +280,10 @@ struct Nemesis {
             let error = await failure { _ = try await client.memberAdd(request) }
             return error == nil || error?.message == "etcdserver: Peer URLs already exists"
         }
+
         try newcomer.server.launch()
         try await newcomer.waitUntilAnswering()
+
         if isLearner {
             let newID = try await newcomer.id()
             try await eventually("\(newcomer.name) is promoted") {
@@ -277,6 +291,7 @@ struct Nemesis {
                 return error == nil || error?.message == "etcdserver: can only promote a learner member"
             }
         }
+
         await client.close()
     }
 
@@ -289,6 +304,7 @@ struct Nemesis {
             // A member may have ended because it could not reach the others at its start.
             if !member.isRunning { try member.server.launch() }
         }
+
         // Sometimes the next fault comes while the cluster still recovers.
         if random.chance(oneIn: 3) { return }
         _ = try await cluster.leader()

@@ -1,15 +1,17 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import Testing
 
 /// The folder that `scripts/clients` fills.
-let clientsFolder = URL(fileURLWithPath: #filePath).appending(path: "../../../../.build/clients").standardized.path
+let clientsFolder = Repository.path(".build/clients")
 let needsClients = ConditionTrait.needs("the clients in .build/clients") {
     FileManager.default.fileExists(atPath: clientsFolder)
 }
 
 extension ClusterTests {
+    /// Programs that use the JSON gateway and share no code with Martlet.
     @Suite("clients of the JSON gateway", needsClients) struct OtherClientsTests {
         private static let python = """
             import os, queue, sys, etcd3gw
@@ -50,6 +52,7 @@ extension ClusterTests {
                     ["python3", "-", "\(server.clientPort)"],
                     environment: ["PYTHONPATH": clientsFolder + "/python", "no_proxy": "*"], input: Self.python,
                     atMost: .seconds(180))
+
                 #expect(result.exitStatus == 0, "\(result.errors)")
             }
         }
@@ -63,12 +66,14 @@ extension ClusterTests {
                     curl + [server.endpoint + "/v3/watch", "-d", #"{"create_request": {"key": "YQ=="}}"#],
                     output: events, errors: events)
                 try await eventually("the watch is created") { Shell.read(events).contains(#""created":true"#) }
+
                 // With more than 1 MiB, curl asks for "100 Continue" first.
                 let value = String(repeating: "eHh4", count: 270_000)
                 let put = try await Shell.run(
                     curl + [server.endpoint + "/v3/kv/put", "--expect100-timeout", "600", "-d", "@-"],
                     input: #"{"key": "YQ==", "value": "\#(value)"}"#)
                 #expect(put.output.contains(#""revision":"2""#), "\(put)")
+
                 let end = Array(#""\#(value)"}}]}}\#n"#.utf8)
                 try await eventually("the event has come") {
                     FileManager.default.contents(atPath: events).map { Array($0.suffix(end.count)) } == end

@@ -23,6 +23,7 @@ private struct DatabaseNode {
         log = folder.path(name + ".log")
         let port = try FreePorts.next(2)
         self.port = port
+
         let settings = """
             scope: test
             name: \(name)
@@ -44,6 +45,7 @@ private struct DatabaseNode {
                 {fsync: "off", jit: "off", shared_buffers: 8MB, dynamic_shared_memory_type: mmap,
                  unix_socket_directories: \(folder.root)}
             """
+
         let file = folder.path(name + ".yaml")
         try settings.write(toFile: file, atomically: true, encoding: .utf8)
         process = try ChildProcess(Self.machine + ["patroni", file], output: log, errors: log)
@@ -57,6 +59,7 @@ private struct DatabaseNode {
                 clientsFolder + "/postgresql/psql", "-XqAt", "postgresql://postgres@127.0.0.1:\(port)", "-c", sql,
             ])
             if result.output == expected + "\n" { return true }
+
             // Each attempt costs two processes.
             try await Task.sleep(for: .milliseconds(250))
             return false
@@ -65,6 +68,7 @@ private struct DatabaseNode {
 }
 
 extension ClusterTests {
+    /// Patroni elects a PostgreSQL primary through a cluster.
     @Suite("Patroni", needsClients) struct PatroniTests {
         @Test(
             "The replica takes over when the primary and Martlet's leader are killed together",
@@ -73,7 +77,9 @@ extension ClusterTests {
             let folder = try TestDirectory("patroni")
             try await withCluster(3) { cluster in
                 let nodes = try ["one", "two"].map { try DatabaseNode($0, in: folder, store: cluster) }
-                do { try await failOver(nodes, cluster) } catch {
+                do {
+                    try await failOver(nodes, cluster)
+                } catch {
                     throw TestFailure(
                         "\(error)\n" + nodes.map { Shell.read($0.log).suffix(3000) }.joined(separator: "\n"))
                 }
@@ -87,18 +93,22 @@ extension ClusterTests {
                 let name = try await client.get("/service/test/leader").kvs.first?.value
                 return nodes.first { Data($0.name.utf8) == name }
             }
+
             try await eventually("a primary is elected", within: .seconds(300)) { try await elected() != nil }
             let primary = try #require(try await elected())
             let replica = try #require(nodes.first { $0.name != primary.name })
+
             try await primary.wait(for: "create table t as select 1 as n; select n from t", toPrint: "1")
             try await replica.wait(for: "select n, pg_is_in_recovery() from t", toPrint: "1|t")
 
             let leader = try await cluster.leader()
             primary.process.signal(SIGKILL)
             await leader.server.killHard()
+
             try await replica.wait(for: "insert into t values (2); select sum(n) from t", toPrint: "3")
             #expect(try await elected()?.name == replica.name)
             #expect(try await client.get("/service/test/members/\(primary.name)").count == 0)
+
             try await leader.server.start()
             try await cluster.waitUntilEqual()
             await client.close()

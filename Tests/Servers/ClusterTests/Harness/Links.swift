@@ -53,6 +53,7 @@ final class Links: Sendable {
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelInitializer { channel in self.accept(channel, to: name, port: port) }
             .bind(host: "127.0.0.1", port: 0).get()
+
         state.withLockedValue { $0.listeners.append(listener) }
         guard let port = listener.localAddress?.port else { throw TestFailure("a listener without a port") }
         return port
@@ -73,6 +74,7 @@ final class Links: Sendable {
             if case .broken = condition { state.effects.broken += channels.count }
             return channels
         }
+
         for channel in channels {
             switch condition {
             case .open, .slow, .dropsLarge: channel.pipeline.fireUserInboundEventTriggered(LinkOpened())
@@ -109,6 +111,7 @@ final class Links: Sendable {
         guard let remote = channel.remoteAddress?.port,
             let dialler = SocketOwner.find(localPort: remote, among: processes)
         else { return channel.close() }
+
         let link = Link(from: dialler, to: name)
         let condition = state.withLockedValue { state in
             state.channels[link, default: []].append(channel)
@@ -120,6 +123,7 @@ final class Links: Sendable {
             }
             return condition
         }
+
         switch condition {
         case .broken: return channel.close()
         case .silent:
@@ -205,6 +209,7 @@ private final class Relay: ChannelInboundHandler {
         case .silent: count(\.held)
         case .open, .broken, .dropsLarge: break
         }
+
         waitingBytes += bytes.readableBytes
         waiting.append((bytes, due))
     }
@@ -218,6 +223,7 @@ private final class Relay: ChannelInboundHandler {
         guard event is LinkOpened else { return }
         // The other side has closed already.
         guard other.isActive else { return context.close(promise: nil) }
+
         timer?.cancel()
         timer = nil
         advance()
@@ -234,6 +240,7 @@ private final class Relay: ChannelInboundHandler {
     private func advance() {
         let condition = condition()
         if case .silent = condition { return }
+
         pass(condition)
         if hasEnded {
             if waiting.isEmpty, !isWriting { other.close(promise: nil) }
@@ -253,6 +260,7 @@ private final class Relay: ChannelInboundHandler {
             }
             return
         }
+
         waiting.removeFirst()
         waitingBytes -= first.bytes.readableBytes
         isWriting = true
@@ -276,6 +284,7 @@ enum SocketOwner {
 
     private static func findOnce(localPort: Int, among processes: [String: pid_t]) -> String? {
         guard let inode = inode(localPort: localPort) else { return nil }
+
         let wanted = "socket:[\(inode)]"
         for (name, pid) in processes where pid > 0 {
             let folder = "/proc/\(pid)/fd"
@@ -291,6 +300,7 @@ enum SocketOwner {
     private static func inode(localPort: Int) -> Substring? {
         let port = String(localPort, radix: 16, uppercase: true)
         let local = "0100007F:" + String(repeating: "0", count: 4 - port.count) + port
+
         for line in table().split(separator: "\n") where line.contains(local) {
             let columns = line.split(separator: " ")
             if columns.count > 9, columns[1] == local, columns[9] != "0" { return columns[9] }
@@ -303,6 +313,7 @@ enum SocketOwner {
         let descriptor = open("/proc/net/tcp", O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return "" }
         defer { close(descriptor) }
+
         var bytes: [UInt8] = []
         while true {
             let piece = [UInt8](unsafeUninitializedCapacity: 64 << 10) { buffer, count in

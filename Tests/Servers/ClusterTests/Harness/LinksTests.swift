@@ -18,14 +18,18 @@ extension ClusterTests {
             try await withLink { links, end in
                 links.set(.slow(.milliseconds(100)), from: "sender", to: "end")
                 let start = ContinuousClock.now
+
                 try await end.send(0..<Self.count)
                 try await eventually("the first piece comes") { end.received > 0 }
                 #expect(ContinuousClock.now - start >= .milliseconds(100))
+
                 try await eventually("everything comes") { end.received == Self.count }
                 // At most 64 KiB and one more piece are on their way, so the transfer takes at least eight times the
                 // delay.
                 #expect(ContinuousClock.now - start >= .milliseconds(800))
-                #expect(links.effects.delayed > 8 && links.effects.held == 0 && links.effects.broken == 0)
+                #expect(links.effects.delayed > 8)
+                #expect(links.effects.held == 0)
+                #expect(links.effects.broken == 0)
             }
         }
 
@@ -37,16 +41,20 @@ extension ClusterTests {
                     .open,
                 ]
                 let part = Self.count / conditions.count
+
                 for (place, condition) in conditions.enumerated() {
                     links.set(condition, from: "sender", to: "end")
                     end.sendLater(place * part..<(place + 1) * part)
                     try await Task.sleep(for: .milliseconds(50))
+
                     // The data is read while the link is slow, and waits there.
                     if place == 0 { try await eventually("it is delayed") { links.effects.delayed > 0 } }
                     if place == 1 { #expect(end.received == 0, "a link of ten minutes was faster") }
                 }
+
                 try await eventually("everything comes") { end.received == part * conditions.count }
-                #expect(links.effects.delayed > 0 && links.effects.broken == 0)
+                #expect(links.effects.delayed > 0)
+                #expect(links.effects.broken == 0)
             }
         }
 
@@ -57,11 +65,14 @@ extension ClusterTests {
                 try await end.send(0..<10)
                 try await eventually("it is held") { links.effects.held == 1 }
                 #expect(end.received == 0)
+
                 // The other direction is a separate link.
                 links.set(.broken, from: "end", to: "sender")
                 #expect(links.effects.broken == 0)
+
                 links.openAll()
                 try await eventually("it comes") { end.received == 10 }
+
                 links.set(.broken, from: "sender", to: "end")
                 try await eventually("it is closed") { !end.isOpen }
                 #expect(links.effects == Links.Effects(held: 1, broken: 2, delayed: 0))
@@ -72,11 +83,13 @@ extension ClusterTests {
             let links = Links()
             links.adopt("sender") { getpid() }
             let end = try await LinkEnd(expected: Self.byte) { try await links.open(to: "end", port: $0) }
+
             do {
                 // Sends one byte first, to prove that the connection is established before the test changes the link's
                 // condition.
                 try await end.send(-1..<0)
                 try await eventually("the way is open") { end.received == 0 }
+
                 try await body(links, end)
                 #expect(end.isInOrder)
             } catch {
@@ -84,6 +97,7 @@ extension ClusterTests {
                 await links.close()
                 throw error
             }
+
             await end.close()
             await links.close()
         }
@@ -108,6 +122,7 @@ private final class LinkEnd: Sendable {
     ///   - link: makes a link to a port, and returns the port at its other end.
     init(expected: @escaping @Sendable (Int) -> UInt8, _ link: (Int) async throws -> Int) async throws {
         self.expected = expected
+
         let state = state
         listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { channel in
@@ -124,6 +139,7 @@ private final class LinkEnd: Sendable {
                 }
             }
             .bind(host: "127.0.0.1", port: 0).get()
+
         guard let port = listener.localAddress?.port else { throw TestFailure("a listener without a port") }
         sender = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: "127.0.0.1", port: try await link(port)).get()

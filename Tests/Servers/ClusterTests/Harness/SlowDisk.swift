@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 
@@ -36,21 +37,24 @@ struct SlowDisk: Sendable {
             let (seconds, attoseconds) = time.components
             return UInt32(clamping: seconds * 1_000_000 + attoseconds / 1_000_000_000_000).littleEndian
         }
+
         let descriptor = open(path, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw TestFailure("cannot open \(path): \(String(cString: strerror(errno)))") }
         defer { close(descriptor) }
+
         let written = times.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
         guard written == 8 else { throw TestFailure("cannot write \(path)") }
     }
 
     func reset() throws { try set(sync: .zero) }
 
-    /// Compiles the file `Tests/NAME.c`, and returns the path of the library.
+    /// Compiles the file `Tests/Support/Shims/NAME.c`, and returns the path of the library.
     static func build(_ name: String) async throws -> String {
         // The folder is not removed, because processes that outlive this program may still load the library.
         let folder = try TestDirectory(name)
-        let source = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../\(name).c"
+        let source = Repository.path("Tests/Support/Shims/\(name).c")
         let library = folder.path("slow.so")
+
         var reasons: [String] = []
         for compiler in ["cc", "clang", "gcc"] {
             do {
@@ -65,6 +69,7 @@ struct SlowDisk: Sendable {
                 reasons.append("\(error)")
             }
         }
+
         throw TestFailure("cannot build \(name).c: " + reasons.joined(separator: "; "))
     }
 }

@@ -54,6 +54,7 @@ final class TestCluster: Sendable {
         self.environment = environment
         scheme = peerScheme
         links = hasLinks ? Links() : nil
+
         var places: [Place] = []
         for _ in 0..<size { places.append(try await place()) }
         let cluster = places.map { "\($0.name)=\($0.peerURL)" }.joined(separator: ",")
@@ -68,6 +69,7 @@ final class TestCluster: Sendable {
         let cluster = try await TestCluster(
             size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks,
             environment: environment)
+
         do {
             try cluster.launchAll()
             try await cluster.waitUntilServing()
@@ -102,6 +104,7 @@ final class TestCluster: Sendable {
             defer { state.nextName += 1 }
             return "m\(state.nextName)"
         }
+
         let listenPort = try FreePorts.next()
         let advertised = try await links?.open(to: name, port: listenPort) ?? listenPort
         return Place(name: name, listenPort: listenPort, peerURL: "\(scheme)://127.0.0.1:\(advertised)")
@@ -113,6 +116,7 @@ final class TestCluster: Sendable {
         let folder = try TestDirectory("cluster-\(place.name)")
         let disk = hasDisks ? try await TestDisk(in: folder) : nil
         let slowDisk = hasSlowDisks ? try SlowDisk(in: folder) : nil
+
         let clientPort = try FreePorts.next()
         let client = "http://127.0.0.1:\(clientPort)"
         let arguments =
@@ -123,6 +127,7 @@ final class TestCluster: Sendable {
                 "--heartbeat-interval", "\(Self.heartbeatMilliseconds)",
                 "--election-timeout", "\(Self.electionMilliseconds)",
             ] + extra
+
         let server = try TestServer(
             .martlet, folder: folder, clientPort: clientPort, peerPort: place.listenPort,
             arguments: ["--data-dir", (disk?.directory ?? folder.root) + "/data"] + arguments,
@@ -145,6 +150,7 @@ final class TestCluster: Sendable {
         let place = try await place()
         let cluster = (members.map { "\($0.name)=\($0.peerURL)" } + ["\(place.name)=\(place.peerURL)"])
             .joined(separator: ",")
+
         let member = try await member(place, cluster: cluster, clusterState: "existing")
         try admit(member)
         return member
@@ -169,6 +175,7 @@ final class TestCluster: Sendable {
             }
             try await Task.sleep(for: .milliseconds(20))
         }
+
         throw TestFailure("no member leads within \(limit)")
     }
 
@@ -191,16 +198,19 @@ final class TestCluster: Sendable {
     func waitUntilEqual(within limit: Duration = .seconds(60)) async throws {
         let leader = try await leader()
         let revision = try await leader.client.get("any").header.revision
+
         for member in members where member !== leader {
             try await eventually("\(member.name) has revision \(revision)", within: limit) {
                 (await member.status())?.header.revision ?? 0 >= revision
             }
+
             // A compaction changes the hash, and members carry it out at different times.
             try await eventually("\(member.name) has compacted as far as \(leader.name)", within: limit) {
                 guard let one = try? await leader.client.hashKV(revision: revision),
                     let other = try? await member.client.hashKV(revision: revision),
                     one.compactRevision == other.compactRevision
                 else { return false }
+
                 guard one.hash == other.hash else {
                     throw TestFailure(
                         "at revision \(revision) \(member.name) has hash \(other.hash), \(leader.name) \(one.hash)")
@@ -242,6 +252,7 @@ func withCluster<T: Sendable>(
     let cluster = try await TestCluster.started(
         size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks,
         environment: environment)
+
     do {
         let result = try await TestCluster.current.withValue(cluster) { try await body(cluster) }
         await cluster.discard()

@@ -18,14 +18,18 @@ func counted<T: Sendable>(
     guard let cluster = TestCluster.current.get() else { preconditionFailure("a write outside `withCluster`") }
     let deadline = ContinuousClock.now + .seconds(60)
     var attempts = 1
+
     while true {
         let term = await cluster.settledTerm()
-        do { return (try await write(), attempts) } catch let error as ClientError {
+        do {
+            return (try await write(), attempts)
+        } catch let error as ClientError {
             guard error.code == .unavailable || error.code == .deadlineExceeded, ContinuousClock.now < deadline else {
                 throw error
             }
             if let term, await cluster.settledTerm() == term { throw error }
         }
+
         attempts += 1
         try await Task.sleep(for: .milliseconds(20))
     }
@@ -42,8 +46,10 @@ extension TestCluster {
             guard let status = await member.status() else { return nil }
             statuses.append(status)
         }
+
         guard let leader = statuses.first(where: { $0.leader == $0.header.memberID }) else { return nil }
-        return statuses.allSatisfy { $0.leader == leader.leader && $0.raftTerm == leader.raftTerm }
-            ? leader.raftTerm : nil
+        let allFollow = statuses.allSatisfy { $0.leader == leader.leader && $0.raftTerm == leader.raftTerm }
+        guard allFollow else { return nil }
+        return leader.raftTerm
     }
 }

@@ -5,6 +5,7 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
+    /// New clusters that start from `--initial-cluster`.
     @Suite("bootstrap") struct Bootstrap {
         @Test("every member answers reads and writes, and all list the same members")
         func threeMembers() async throws {
@@ -17,6 +18,7 @@ extension ClusterTests {
                         try await member.client.put("k\(number)", "v\(number)")
                     }
                     #expect((1...attempts).contains(Int(revision - before)))
+
                     for other in cluster.members {
                         let found = try await other.client.get("k\(number)")
                         #expect(found.kvs.first?.value == Data("v\(number)".utf8), "\(other.name) after \(member.name)")
@@ -25,11 +27,13 @@ extension ClusterTests {
                         #expect(found.header.revision >= revision)
                     }
                 }
+
                 let lists = try await cluster.members.asyncMap { try await $0.client.memberList().members }
                 #expect(lists.allSatisfy { $0 == lists[0] })
                 #expect(lists[0].map(\.name).sorted() == ["m1", "m2", "m3"])
                 #expect(
                     Set(lists[0].flatMap(\.clientUrls)) == Set(cluster.members.map { $0.server.endpoint }))
+
                 var statuses: [Etcdserverpb_StatusResponse] = []
                 try await eventually("all name the same leader") {
                     statuses = try await cluster.members.asyncMap { try await $0.client.status() }
@@ -37,6 +41,7 @@ extension ClusterTests {
                 }
                 #expect(Set(statuses.map(\.header.clusterID)).count == 1)
                 #expect(Set(statuses.map(\.header.memberID)) == Set(lists[0].map(\.id)))
+
                 try await cluster.waitUntilEqual()
                 let health = try await cluster[1].etcdctlOutput("endpoint health --cluster")
                 #expect(health.split(separator: "\n").count { $0.contains("is healthy") } == 3 || health.isEmpty)
@@ -50,11 +55,14 @@ extension ClusterTests {
             let header = try await first.client.status().header
             let arguments = first.arguments
             await cluster.stop()
+
+            // etcd starts with the same flags, and logs the IDs that it derives from them.
             let folder = try TestDirectory("etcd-identity")
             let etcd = try TestServer(
                 .etcd, folder: folder, clientPort: first.server.clientPort, peerPort: first.server.peerPort,
                 arguments: ["--data-dir", folder.path("data")] + arguments)
             try etcd.launch()
+
             let wanted = [
                 "\"local-member-id\":\"\(String(header.memberID, radix: 16))\"",
                 "\"cluster-id\":\"\(String(header.clusterID, radix: 16))\"",
@@ -63,6 +71,7 @@ extension ClusterTests {
                 let log = etcd.logText
                 return wanted.allSatisfy { log.contains($0) }
             }
+
             await etcd.discard()
             await cluster.discard()
         }
@@ -72,6 +81,7 @@ extension ClusterTests {
             try await withCluster(5) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 try await surely { try await leader.client.put("before", "1") }
+
                 await followers[0].server.killHard()
                 await leader.server.killHard()
                 let left = Array(followers.dropFirst())
@@ -79,15 +89,18 @@ extension ClusterTests {
                 _ = try await cluster.leader(among: left)
                 try await surely { try await client.put("without two", "2") }
                 #expect(try await client.get("before").count == 1)
+
                 await left[0].server.killHard()
                 let lonely = cluster.client([left[1]], timeoutSeconds: 3)
                 let error = await failure { try await lonely.put("without three", "3") }
                 #expect(error != nil)
+
                 try cluster.launchAll()
                 try await cluster.waitUntilServing()
                 #expect(try await client.get("without two").count == 1)
                 try await surely { try await client.put("again", "4") }
                 try await cluster.waitUntilEqual()
+
                 await client.close()
                 await lonely.close()
             }

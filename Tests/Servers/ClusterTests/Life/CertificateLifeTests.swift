@@ -20,7 +20,7 @@ extension ClusterTests {
             try Data(bytes).write(to: URL(fileURLWithPath: file))
         }
 
-        /// A place in the private half of a key.
+        /// An offset from the end that is in the private half of a key.
         private let privateHalf = 120
 
         @Test("a client's certificate is seen before it ends, and `certificate renew` keeps it valid")
@@ -28,6 +28,7 @@ extension ClusterTests {
             let a = try ManagedHost("a")
             try a.setClock(daysAhead: 0)
             try await a.start("--cluster-init")
+
             let api = (a.path("out/api.crt"), a.path("out/api.key"))
             let records = "--renewals-dir \(a.path("records"))"
             try await a.lines("certificate issue api --out-dir \(a.path("out")) --ttl 72h --renew \(records)")
@@ -41,23 +42,30 @@ extension ClusterTests {
             }
             try await eventually("the log names the clock") { a.log.contains("and this machine's clock says") }
             #expect(try await a.run("doctor").output.contains(#"the client "api" at 127.0.0.1 expired"#))
+
             #expect(try await a.lines("certificate renew \(records)")[0].hasPrefix("Renewed"))
             try await a.lines("put k 2", as: api)
 
+            // The command that the doctor prints clears its finding.
             let advice = try await a.run("doctor", as: api).output.split(separator: "\n").first {
                 $0.contains(" issue ")
             }
             try await a.lines(String(try #require(advice).dropFirst("   $ martletctl ".count)) + " " + records)
             try await a.lines("put k 3", as: api)
             #expect(try await !a.run("doctor").output.contains("certificate"))
+
             let renewed = Shell.read(api.0)
             let shorter = "certificate issue api --out-dir \(a.path("out")) --ttl 1h"
             // The file seems to be written at a time that the member's clock has not reached.
             try FileManager.default.setAttributes([.modificationDate: Date() + 30 * 86_400], ofItemAtPath: api.0)
             let refused = try await a.run(shorter)
-            #expect(refused.exitStatus == 1 && refused.errors.contains("Kept") && Shell.read(api.0) == renewed)
+            #expect(refused.exitStatus == 1)
+            #expect(refused.errors.contains("Kept"))
+            #expect(Shell.read(api.0) == renewed)
+
             try FileManager.default.setAttributes([.modificationDate: Date()], ofItemAtPath: api.0)
-            #expect(try await a.lines(shorter)[0].hasPrefix("Wrote") && Shell.read(api.0) != renewed)
+            #expect(try await a.lines(shorter)[0].hasPrefix("Wrote"))
+            #expect(Shell.read(api.0) != renewed)
 
             try FileManager.default.removeItem(atPath: a.path("out"))
             #expect(try await a.run("certificate renew \(records)").errors.contains("api.key is missing"))
@@ -66,31 +74,37 @@ extension ClusterTests {
 
         @Test("a clock that is behind shortens no certificate")
         func oldClock() async throws {
-            let (a, b) = (try ManagedHost("a"), try ManagedHost("b"))
+            let a = try ManagedHost("a")
+            let b = try ManagedHost("b")
             try a.setClock(daysAhead: 730)
             try await a.start("--cluster-init")
             let promised = try await end(of: a.data + "/member/pki/server.crt")
             try await b.start("--join", try await a.token("token create --quiet"))
             try await b.waitUntilVoting()
+
             b.kill()
             try damage(b.data + "/member/pki/peer.crt")
             try await b.start("--tls-san=store.example.com,*.example.net", "--tls-san=10.1.2.3")
+
             for file in ["member/pki/server.crt", "member/pki/peer.crt", "pki/client.crt"] {
                 #expect(try await end(of: b.data + "/" + file) >= promised, "\(file)")
             }
             let text = try await Shell.run(["openssl", "x509", "-text", "-in", b.data + "/member/pki/server.crt"])
                 .output
-            #expect(
-                ["DNS:store.example.com", "DNS:*.example.net", "Address:10.1.2.3"].allSatisfy { text.contains($0) })
+            for name in ["DNS:store.example.com", "DNS:*.example.net", "Address:10.1.2.3"] {
+                #expect(text.contains(name))
+            }
 
             // The voter fetches the CA's key again, but nobody can give it its own key.
             b.kill()
             try damage(b.data + "/member/pki/ca.key", fromEnd: privateHalf)
             try await b.start()
             try await eventually("it has the key") { b.log.contains("received the CA's key") }
+
             b.kill()
             try damage(b.data + "/member/pki/member.key", fromEnd: privateHalf)
             #expect(try await b.refusal().contains("member/pki/member.key is damaged"))
+
             for host in [a, b] { host.remove() }
         }
 
@@ -99,6 +113,7 @@ extension ClusterTests {
             let a = try ManagedHost("a")
             try await a.start("--cluster-init")
             try await a.lines("certificate issue api --out-dir \(a.path("out"))")
+
             let certificates = ["server.crt", "peer.crt", "ca.crt", "peer-ca.crt"].map { "member/pki/" + $0 }
             let rounds = [
                 (certificates + ["pki/ca.crt", "pki/client.crt"], 12),
@@ -109,10 +124,12 @@ extension ClusterTests {
                 let files = names.map { a.data + "/" + $0 }
                 for file in files { try damage(file, fromEnd: distance) }
                 let damaged = files.map(Shell.read)
+
                 try await a.start()
                 #expect(zip(files, damaged).filter { Shell.read($0) == $1 }.map(\.0) == [])
                 try await a.lines("put k 1")
             }
+
             // The root has other bytes now, as after a restore. The CA is the same.
             #expect(Shell.read(a.path("out/ca.crt")) != Shell.read(a.data + "/pki/ca.crt"))
             try await a.lines("certificate issue api --out-dir \(a.path("out"))")
@@ -122,9 +139,11 @@ extension ClusterTests {
             try damage(a.data + "/member/pki/ca.key", fromEnd: privateHalf)
             try await a.start()
             #expect(try await a.run("doctor").output.contains("member/pki/ca.key is damaged"))
+
             a.kill()
             try damage(a.data + "/member/pki/server.crt")
             #expect(try await a.refusal().contains("member/pki/server.crt is damaged"))
+
             try FileManager.default.removeItem(atPath: a.data)
             #expect(try await a.refusal().contains("has lost member/pki: mount its disk"))
             a.remove()
@@ -132,13 +151,17 @@ extension ClusterTests {
 
         @Test("a token in the wrong place reaches no log")
         func tokenInLog() async throws {
-            let (a, b) = (try ManagedHost("a"), try ManagedHost("b"))
+            let a = try ManagedHost("a")
+            let b = try ManagedHost("b")
             try await a.start("--cluster-init")
             let token = try await a.token("token create --quiet")
+
             for slip in [token, "--join" + token, "--cluster-init=" + token, "--listen-metrics-urls=" + token] {
                 let log = try await b.refusal(slip)
-                #expect(log.contains("martlet1.(hidden)") && !log.contains(token.suffix(40)), "\(log)")
+                #expect(log.contains("martlet1.(hidden)"), "\(log)")
+                #expect(!log.contains(token.suffix(40)), "\(log)")
             }
+
             for host in [a, b] { host.remove() }
         }
     }

@@ -6,6 +6,7 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
+    /// What members log and report about elections, peers and the cluster's version.
     @Suite("events and versions") struct ClusterEventTests {
         @Test("the log has etcd's words for leaders, peers, hash checks and slow disks")
         func log() async throws {
@@ -18,8 +19,10 @@ extension ClusterTests {
                     cluster.members.contains { $0.server.logText.contains(/"number-of-hashes-checked":[3-9]/) }
                 }
                 #expect(!cluster.members.contains { $0.server.logText.contains("hash mismatch") })
+
                 let (leader, followers) = try await cluster.roles()
-                let (id, follower) = (try await leader.hexID(), followers[0])
+                let id = try await leader.hexID()
+                let follower = followers[0]
                 try await leader.server.waitForLog("\(id) became leader at term")
                 try await follower.server.waitForLog("raft.node: \(follower.hexID()) elected leader")
                 try await follower.server.waitForLog("peer became active", id)
@@ -29,6 +32,7 @@ extension ClusterTests {
                     let page = try await HTTPProbe.get(port: follower.server.clientPort, "/debug/vars").body
                     return page.contains(#""lead":"\#(current)""#)
                 }
+
                 try follower.slowDisk?.set(sync: .milliseconds(1100))
                 await leader.server.killHard()
                 try await follower.server.waitForLog("peer became inactive", id)
@@ -64,7 +68,9 @@ extension ClusterTests {
                         return true
                     }
                 }
+
                 try await request(#"{"action":"ENABLE","version":"3.6"}"#, until: "3.6.0")
+
                 let server = cluster[1].server
                 await server.terminate()
                 try await server.start()
@@ -74,8 +80,10 @@ extension ClusterTests {
                 #expect(
                     try await HTTPProbe.get(port: server.clientPort, "/metrics").body.contains(
                         #"{cluster_version="3.6"} 1"#))
+
                 #expect(try await server.etcdctl(["snapshot", "save", server.folder.path("backup")]).exitStatus == 0)
                 try await server.waitForLog("successfully sent database snapshot to client", "3.6.0")
+
                 try await request(#"{"action":"CANCEL"}"#, until: "3.7.0")
             }
         }

@@ -1,5 +1,6 @@
 import Foundation
 import MartletClient
+import MartletRepository
 import MartletTestSupport
 import Testing
 
@@ -22,11 +23,14 @@ extension ClusterTests {
                         }
                         return samples.count > 20
                     }
+
                     for sample in samples {
                         var name = String(sample.prefix { $0 != "{" })
                         for end in ["_bucket", "_sum", "_count"] where rows[name] == nil && name.hasSuffix(end) {
                             name.removeLast(end.count)
                         }
+
+                        // The names of labels stand between their quoted values.
                         let labels = sample.split(separator: "\"", omittingEmptySubsequences: false).dropLast()
                             .enumerated().filter { $0.offset % 2 == 0 }
                             .map { $0.element.trimmingCharacters(in: CharacterSet(charactersIn: ",=")) }
@@ -43,6 +47,7 @@ extension ClusterTests {
                 let (leader, followers) = try await cluster.roles()
                 // Reads that waited for the first leader may have been slow.
                 let before = try await Self.value("etcd_server_slow_read_indexes_total", leader)
+
                 for follower in followers { follower.server.signal(SIGSTOP) }
                 defer { for follower in followers { follower.server.signal(SIGCONT) } }
                 let client = cluster.client([leader], timeoutSeconds: 60)
@@ -50,6 +55,7 @@ extension ClusterTests {
                 try await eventually("the read is slow") {
                     try await Self.value("etcd_server_slow_read_indexes_total", leader) > before
                 }
+
                 for follower in followers { follower.server.signal(SIGCONT) }
                 await read.value
                 await client.close()
@@ -66,6 +72,7 @@ extension ClusterTests {
                     try await Task.sleep(for: TestCluster.electionTimeout / 2)
                     leader.server.signal(SIGCONT)
                     try await Task.sleep(for: TestCluster.electionTimeout / 5)
+
                     return try await Self.value("etcd_server_heartbeat_send_failures_total", leader) >= 2
                 }
             }
@@ -79,11 +86,8 @@ extension ClusterTests {
 
         /// The labels of each family in the document's tables.
         private static func rows() throws -> [String: Set<String>] {
-            let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-                .deletingLastPathComponent().deletingLastPathComponent()
-            let path = root.appendingPathComponent("docs/reference/metrics.md").path
             var rows: [String: Set<String>] = [:]
-            for line in try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n") {
+            for line in try Repository.text(of: "docs/reference/metrics.md").split(separator: "\n") {
                 let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
                 guard line.hasPrefix("| `"), cells.count == 4 else { continue }
                 rows[cells[0].trimmingCharacters(in: ["`"])] = Set(

@@ -6,6 +6,7 @@ import MartletTransport
 import Testing
 
 extension ClusterTests {
+    /// Leases keep their promises at every member, whatever happens to the leader.
     @Suite("leases") struct Leases {
         /// `LeaseChecker` checks the same in simulated time.
         @Test("a change of leader does not shorten a lease, and it expires once", .soak)
@@ -19,9 +20,11 @@ extension ClusterTests {
                 let lease = try await surely { try await client.leaseGrant(grant).id }
                 try await surely { try await client.put("leased", Data("v".utf8), lease: lease) }
                 let watch = try await client.watch(EtcdClient.watchRequest("leased", from: 1))
+
                 try await Task.sleep(for: .seconds(2))
                 await leader.server.killHard()
                 let successor = try await cluster.leader(among: followers)
+
                 var ask = Etcdserverpb_LeaseTimeToLiveRequest()
                 ask.id = lease
                 let left = try await successor.client.leaseTimeToLive(ask)
@@ -29,6 +32,7 @@ extension ClusterTests {
                 let sum = (ContinuousClock.now - asked) + .seconds(max(0, left.ttl) + 1)
                 #expect(sum >= .seconds(4), "\(left.ttl) of \(left.grantedTtl) seconds are left")
                 #expect(left.grantedTtl == 4 || left.ttl == -1)
+
                 try await leader.server.start()
                 var deletions: [Int64] = []
                 var iterator = watch.makeAsyncIterator()
@@ -39,9 +43,11 @@ extension ClusterTests {
                 #expect(lived >= .seconds(4), "a lease of 4 seconds lived for \(lived)")
                 #expect(lived < .seconds(60), "a lease of 4 seconds lived for \(lived)")
                 #expect(deletions.count == 1)
+
                 let (marker, attempts) = try await counted { try await client.put("marker", "1") }
                 #expect((1...attempts).contains(Int(marker - deletions[0])), "something else was written at the expiry")
                 try await eventually("no lease is left") { try await client.leaseLeases().leases.isEmpty }
+
                 watch.cancel()
                 await client.close()
                 try await cluster.waitUntilEqual()
@@ -56,12 +62,14 @@ extension ClusterTests {
                 var grant = Etcdserverpb_LeaseGrantRequest()
                 grant.ttl = 600
                 let lease = try await surely { try await followers[0].client.leaseGrant(grant).id }
+
                 let stream = try await followers[0].client.leaseKeepAliveStream()
                 var iterator = stream.makeAsyncIterator()
                 var renewal = Etcdserverpb_LeaseKeepAliveRequest()
                 renewal.id = lease
                 try await stream.send(renewal)
                 #expect(try await iterator.nextMessage()?.ttl == 600)
+
                 leader.server.signal(SIGSTOP)
                 defer { leader.server.signal(SIGCONT) }
                 try await stream.send(renewal)
@@ -81,6 +89,7 @@ extension ClusterTests {
                 ask.keys = true
                 try await surely { try await followers[0].client.put("alive", Data("v".utf8), lease: ask.id) }
                 try await eventually("the lease ages") { try await followers[0].client.leaseTimeToLive(ask).ttl < 598 }
+
                 let stream = try await followers[1].client.leaseKeepAliveStream()
                 var iterator = stream.makeAsyncIterator()
                 var renewal = Etcdserverpb_LeaseKeepAliveRequest()
@@ -89,14 +98,18 @@ extension ClusterTests {
                 try await stream.send(renewal)
                 #expect(try await iterator.nextMessage()?.ttl == 600)
                 stream.cancel()
+
                 let told = try await followers[0].client.leaseTimeToLive(ask)
-                #expect(told.grantedTtl == 600 && told.keys == [Data("alive".utf8)])
+                #expect(told.grantedTtl == 600)
+                #expect(told.keys == [Data("alive".utf8)])
                 // The remaining time is rounded down. A delay only makes the sum larger.
                 #expect(ContinuousClock.now - renewed + .seconds(told.ttl + 1) >= .seconds(600))
+
                 grant.ttl = 1
                 ask.id = try await surely { try await followers[0].client.leaseGrant(grant).id }
                 // A put goes through the log, so its refusal shows that the follower has applied the revocation.
-                let (client, lease) = (followers[1].client, ask.id)
+                let client = followers[1].client
+                let lease = ask.id
                 try await eventually("a lease expires without renewals") {
                     await failure { _ = try await client.put("short", Data(), lease: lease) }?.code == .notFound
                 }
@@ -112,17 +125,20 @@ extension ClusterTests {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 try leader.slowDisk?.set(sync: TestCluster.electionTimeout / 2)
+
                 for _ in 0..<4 {
                     var grant = Etcdserverpb_LeaseGrantRequest()
                     grant.ttl = 600
                     var renewal = Etcdserverpb_LeaseKeepAliveRequest()
                     renewal.id = try await surely { try await followers[0].client.leaseGrant(grant).id }
+
                     let stream = try await followers[0].client.leaseKeepAliveStream()
                     try await stream.send(renewal)
                     var iterator = stream.makeAsyncIterator()
                     #expect(try await iterator.nextMessage()?.ttl == 600)
                     stream.cancel()
                 }
+
                 try leader.slowDisk?.reset()
                 try await cluster.waitUntilEqual()
             }
@@ -138,10 +154,12 @@ extension ClusterTests {
                 grant.ttl = 600
                 let leases = try await leasesKnownEverywhere(4, grant, cluster)
                 try leader.slowDisk?.set(sync: TestCluster.electionTimeout / 2)
+
                 for (number, lease) in leases.enumerated() {
                     var revocation = Etcdserverpb_LeaseRevokeRequest()
                     revocation.id = lease
                     _ = try await followers[0].client.leaseRevoke(revocation)
+
                     // Asks the leader and another member in turn.
                     let member = number % 2 == 0 ? leader : followers[1]
                     var renewal = Etcdserverpb_LeaseKeepAliveRequest()
@@ -151,10 +169,12 @@ extension ClusterTests {
                     var iterator = stream.makeAsyncIterator()
                     #expect(try await iterator.nextMessage()?.ttl == 0, "a revoked lease was renewed at \(member.name)")
                     stream.cancel()
+
                     var question = Etcdserverpb_LeaseTimeToLiveRequest()
                     question.id = lease
                     #expect(try await member.client.leaseTimeToLive(question).ttl == -1)
                 }
+
                 try leader.slowDisk?.reset()
                 try await cluster.waitUntilEqual()
             }
@@ -179,10 +199,12 @@ extension ClusterTests {
                 grant.ttl = 600
                 let lease = try await surely { try await leader.client.leaseGrant(grant).id }
                 let stream = try await leader.client.leaseKeepAliveStream()
+
                 cluster.links?.set(.silent, between: leader.name, and: cluster.members.map(\.name))
                 leader.server.signal(SIGSTOP)
                 _ = try await cluster.leader(among: followers)
                 leader.server.signal(SIGCONT)
+
                 var renewal = Etcdserverpb_LeaseKeepAliveRequest()
                 renewal.id = lease
                 try await stream.send(renewal)
@@ -194,6 +216,7 @@ extension ClusterTests {
                 let promise = (try? await iterator.nextMessage())?.ttl ?? 0
                 limit.cancel()
                 #expect(promise == 0, "the new leader does not know of this renewal")
+
                 cluster.links?.openAll()
                 try await cluster.waitUntilEqual()
             }

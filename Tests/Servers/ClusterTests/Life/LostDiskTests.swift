@@ -13,6 +13,7 @@ extension ClusterTests {
             try await withCluster(3) { cluster in
                 try await surely { try await cluster[0].client.put("old", "1") }
                 try await cluster.waitUntilEqual()
+
                 let intact = cluster[2]
                 for member in cluster.members { await member.server.killHard() }
                 for member in [cluster[0], cluster[1]] {
@@ -21,13 +22,16 @@ extension ClusterTests {
                 }
                 for member in [cluster[0], cluster[1]] { try await member.server.waitUntilServing() }
                 try await surely { try await cluster[0].client.put("new", "1") }
+
                 try intact.server.launch()
                 let status = await intact.server.waitForEnd(within: .seconds(30))
                 #expect(status == 1, "\(intact.server.logTail)")
                 let log = intact.server.logText
                 #expect(log.contains("bootstrapped again with the same members"), "\(intact.server.logTail)")
-                #expect(log.contains("--force-new-cluster --listen-peer-urls") && !log.contains("rawValue"))
+                #expect(log.contains("--force-new-cluster --listen-peer-urls"))
+                #expect(!log.contains("rawValue"))
                 #expect(try await cluster[1].client.get("new").count == 1)
+
                 // The error message promises that the data still exists.
                 let elsewhere = "http://127.0.0.1:\(try FreePorts.next())"
                 try intact.server.launch(["--force-new-cluster", "--listen-peer-urls", elsewhere])
@@ -41,6 +45,7 @@ extension ClusterTests {
             try await withCluster(3) { cluster in
                 try await surely { try await cluster[0].client.put("old", "1") }
                 try await cluster.waitUntilEqual()
+
                 let restored = [cluster[0], cluster[1]]
                 let intact = cluster[2]
                 let files = FileManager.default
@@ -48,9 +53,11 @@ extension ClusterTests {
                 for member in restored {
                     try files.copyItem(atPath: member.dataDirectory, toPath: member.dataDirectory + ".copy")
                 }
+
                 try cluster.launchAll()
                 for value in 1...3 { try await surely { try await intact.client.put("lost", "\(value)") } }
                 try await cluster.waitUntilEqual()
+
                 for member in cluster.members { await member.server.killHard() }
                 for member in restored {
                     try member.wipe()
@@ -58,6 +65,7 @@ extension ClusterTests {
                     try member.server.launch()
                 }
                 for value in 1...3 { try await surely { try await restored[0].client.put("new", "\(value)") } }
+
                 try intact.server.launch()
                 let status = await intact.server.waitForEnd(within: .seconds(30))
                 #expect(status == 1, "\(intact.server.logTail)")

@@ -6,14 +6,17 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
+    /// Members that stem from the same cluster meet after a restore, a move or a long absence.
     @Suite("members of one descent that meet") struct Meetings {
         private let files = FileManager.default
 
         private func pair() async throws -> (ManagedHost, ManagedHost) {
-            let (first, second) = (try ManagedHost("a"), try ManagedHost("b"))
+            let first = try ManagedHost("a")
+            let second = try ManagedHost("b")
             try await first.start("--cluster-init")
             try await second.start("--join", try await first.token())
             try await second.waitUntilVoting()
+
             try await first.lines("put k 1")
             try await first.lines("snapshot save \(first.path("backup"))")
             return (first, second)
@@ -31,14 +34,17 @@ extension ClusterTests {
             let (first, second) = try await pair()
             for host in [first, second] { host.kill() }
             if losesKeys { try files.removeItem(atPath: second.data) }
+
             for host in [first, second] {
                 let own = "--name \(host.name) --initial-advertise-peer-urls \(host.peerURL)"
                 try await first.lines(
                     "snapshot restore \(first.path("backup")) --data-dir \(host.data) --replace \(own)")
             }
             for host in [first, second] { try await host.start("--cluster-init") }
+
             try await awaitSplit(at: first, with: second)
             try await awaitSplit(at: second, with: first)
+
             for host in [first, second] {
                 try await host.lines("put k 2")
                 host.remove()
@@ -47,20 +53,25 @@ extension ClusterTests {
 
         @Test("an image from when a member was alone stops, and serves again after a force")
         func oldImage() async throws {
-            let (first, second) = (try ManagedHost("a"), try ManagedHost("b"))
+            let first = try ManagedHost("a")
+            let second = try ManagedHost("b")
             try await first.start("--cluster-init")
             try await first.lines("put k old")
+
             first.kill()
             // As in the data of release 0.4.
             try files.removeItem(atPath: first.data + "/member/wal/founded")
             _ = try await Shell.run(["cp", "-a", "--sparse=always", first.data, first.path("image")])
+
             try await first.start()
             try await second.start("--join", try await first.token())
             try await second.waitUntilVoting()
+
             first.kill()
             try files.removeItem(atPath: first.data)
             try files.moveItem(atPath: first.path("image"), toPath: first.data)
             #expect(try await first.refusal().contains("is an old image"))
+
             try await first.start("--force-new-cluster")
             // It asks its callers at once, and the other member dials it again within two seconds.
             try await Task.sleep(for: .seconds(4))
@@ -71,8 +82,10 @@ extension ClusterTests {
         @Test("two members that have received each other's addresses record them")
         func swappedAddresses() async throws {
             let (first, second) = try await pair()
+
             first.swapPorts(with: second)
             for host in [first, second] { try host.launch([]) }
+
             try await eventually("both have their new URLs") {
                 let list = try await first.run("member list --command-timeout=3s").output
                 return [first, second].allSatisfy { list.contains("\($0.name), \($0.peerURL),") }
@@ -83,17 +96,21 @@ extension ClusterTests {
         @Test("a member that knows none of the running members catches up")
         func unknownLeader() async throws {
             try await withCluster(3, ["--strict-reconfig-check=false"]) { cluster in
-                let (away, old) = (cluster[0], [cluster[1], cluster[2]])
+                let away = cluster[0]
+                let old = [cluster[1], cluster[2]]
                 await away.server.terminate()
+
                 var newest = old[1]
                 for member in old {
-                    let (new, id) = (try await cluster.newcomer(), try await member.hexID())
+                    let new = try await cluster.newcomer()
+                    let id = try await member.hexID()
                     try await cluster.add(new, through: newest)
                     try await new.server.start()
                     try await cluster.remove(id, through: new)
                     await member.server.killHard()
                     newest = new
                 }
+
                 try await surely { [newest] in try await newest.client.put("k", "new") }
                 try await away.server.start()
                 try await eventually("the member has the write") { try await away.localValue("k") == "new" }

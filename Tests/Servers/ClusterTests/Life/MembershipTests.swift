@@ -18,11 +18,13 @@ extension ClusterTests {
                 try await surely {
                     try await cluster[0].client.fill("k/", count: 300, value: Data(repeating: 7, count: 200))
                 }
+
                 let newcomer = try await cluster.newcomer()
                 let add = "member add \(newcomer.name) --peer-urls=\(newcomer.peerURL)"
                 try await cluster.add(newcomer, through: cluster[1], isLearner: true)
                 let id = try await cluster.listed(newcomer).id
                 let hex = String(id, radix: 16)
+
                 // Waits a second, because a member added within the same second would get the same ID. The two requests
                 // below are then refused for different reasons.
                 try await Task.sleep(for: .seconds(1))
@@ -31,6 +33,7 @@ extension ClusterTests {
                 #expect(
                     try await cluster[0].etcdctlError("member add other --peer-urls=http://127.0.0.1:1 --learner")
                         == "etcdserver: too many learner members in cluster")
+
                 #expect(try await cluster[0].etcdctlError("member promote \(hex)") == Self.notReady)
                 #expect(
                     try await cluster[0].etcdctlError("member promote \(cluster[1].hexID())")
@@ -38,6 +41,7 @@ extension ClusterTests {
                 for line in ["member promote 1234", "member remove 1234", "member update 1234 --peer-urls=http://a:1"] {
                     #expect(try await cluster[2].etcdctlError(line) == "etcdserver: member not found", "\(line)")
                 }
+
                 var bad = Etcdserverpb_MemberAddRequest()
                 bad.peerUrls = ["nonsense"]
                 bad.isLearner = true
@@ -48,6 +52,7 @@ extension ClusterTests {
                 try newcomer.server.launch()
                 try await newcomer.waitUntilAnswering()
                 try await checkLearner(newcomer, in: cluster)
+
                 try await eventually("the learner is promoted") {
                     // An earlier attempt without an answer may have promoted the member.
                     ["", "etcdserver: can only promote a learner member"].contains(
@@ -56,6 +61,7 @@ extension ClusterTests {
                 try await eventually("the newcomer knows") { (await newcomer.status())?.isLearner == false }
                 #expect(try await cluster.listed(newcomer).isLearner == false)
                 #expect(try await cluster.listed(newcomer).name == newcomer.name)
+
                 try await surely { try await newcomer.client.put("from the newcomer", "1") }
                 try await cluster.waitUntilEqual()
                 try await checkRemoval(of: newcomer, hex, in: cluster)
@@ -70,18 +76,22 @@ extension ClusterTests {
                 try await cluster.add(newcomer, through: cluster[0])
                 for index in 1...2 { await cluster[index].server.killHard() }
                 try await eventually("no member leads") { await cluster[0].status()?.leader == 0 }
+
                 let port = try FreePorts.next()
                 try newcomer.server.launch(["--listen-metrics-urls", "http://127.0.0.1:\(port)"])
                 try await eventually("it waits") {
                     newcomer.server.logText.contains("waiting for a snapshot from the cluster")
                 }
+
                 #expect(try await HTTPProbe.get(port: port, "/livez").status == 200)
                 #expect(try await HTTPProbe.get(port: port, "/version").status == 200)
                 #expect(try await HTTPProbe.get(port: port, "/metrics").status == 200)
                 for path in ["/health", "/health?serializable=true", "/readyz", "/readyz?exclude=linearizable_read"] {
                     let answer = try await HTTPProbe.get(port: port, path)
-                    #expect(answer.status == 503 && answer.body.contains("waits for a snapshot"), "\(answer)")
+                    #expect(answer.status == 503, "\(answer)")
+                    #expect(answer.body.contains("waits for a snapshot"), "\(answer)")
                 }
+
                 let hasty = cluster.client([newcomer], timeoutSeconds: 1)
                 #expect(await failure { try await hasty.put("a", "b") }?.code == .deadlineExceeded)
                 await hasty.close()
@@ -92,7 +102,8 @@ extension ClusterTests {
 
         private func checkLearner(_ learner: TestMember, in cluster: TestCluster) async throws {
             let status = try await learner.client.status()
-            #expect(status.isLearner && status.raftIndex >= status.raftAppliedIndex)
+            #expect(status.isLearner)
+            #expect(status.raftIndex >= status.raftAppliedIndex)
             // The learner may not know the leader yet.
             try await eventually("the learner has nothing to say against itself") {
                 (await learner.status())?.errors == []
@@ -100,6 +111,7 @@ extension ClusterTests {
             for member in cluster.members where member !== learner {
                 #expect(try await member.client.status().isLearner == false)
             }
+
             let refusals: [(String, () async throws -> Void)] = [
                 ("put", { try await learner.client.put("a", "b") }),
                 ("linearizable range", { _ = try await learner.client.get("a") }),
@@ -112,9 +124,11 @@ extension ClusterTests {
                     error == ClientError(.failedPrecondition, Self.learnerText), "\(what): \(String(describing: error))"
                 )
             }
+
             try await eventually("the learner has the data") {
                 try await learner.localValue("k/1000299") != nil
             }
+
             let leader = try await cluster.leader()
             let error = await failure { _ = try await leader.client.moveLeader(to: try await learner.id()) }
             #expect(error == ClientError(.failedPrecondition, "etcdserver: bad leader transferee"))
@@ -126,9 +140,11 @@ extension ClusterTests {
                 await member.server.waitForEnd(within: .seconds(60)) != nil, "a member that was removed runs on")
             #expect(try await cluster[0].etcdctlError("member remove \(hex)") == "etcdserver: member not found")
             #expect(member.server.logText.contains("removed"))
+
             try member.server.launch()
             #expect(
                 await member.server.waitForEnd(within: .seconds(60)) != nil, "a member that was removed comes back")
+
             await cluster.forget(member)
             try await surely { try await cluster[0].client.put("without it", "1") }
             try await cluster.waitUntilEqual()
@@ -140,6 +156,7 @@ extension ClusterTests {
                 let (leader, followers) = try await cluster.roles()
                 let dead = try await followers[1].hexID()
                 let alive = try await followers[0].hexID()
+
                 // All members have been connected long enough to count as healthy, except for the killed one.
                 try await Task.sleep(for: .seconds(6))
                 await followers[1].server.killHard()
@@ -152,10 +169,12 @@ extension ClusterTests {
                         $0.hasPrefix("etcd_network_active_peers{") && $0.contains(dead) && $0.hasSuffix(" 0")
                     }
                 }
+
                 let refused = "etcdserver: unhealthy cluster"
                 let add = "member add x --peer-urls=http://127.0.0.1:1"
                 #expect(try await followers[0].etcdctlError(add) == refused)
                 #expect(try await followers[0].etcdctlError("member remove \(alive)") == refused)
+
                 try await cluster.remove(dead, through: followers[0])
                 await cluster.forget(followers[1])
                 #expect(try await cluster[0].client.memberList().members.count == 2)
@@ -170,8 +189,10 @@ extension ClusterTests {
                 try await eventually("both count as healthy") {
                     ["", "etcdserver: Peer URLs already exists"].contains(try await cluster[0].etcdctlError(add))
                 }
+
                 let text = "etcdserver: re-configuration failed due to not enough started members"
                 #expect(try await cluster[0].etcdctlError("member remove \(cluster[1].hexID())") == text)
+
                 let absent = try await cluster[0].client.memberList().members.first { $0.name.isEmpty }
                 #expect(
                     try await cluster[0].etcdctlError("member remove \(String(absent?.id ?? 0, radix: 16))") == "")
@@ -204,6 +225,7 @@ extension ClusterTests {
                 let newcomer = try await cluster.newcomer()
                 try await cluster.add(newcomer, through: followers[1])
                 try await newcomer.server.start()
+
                 try await surely { try await newcomer.client.put("w/last", "1") }
                 #expect(try await newcomer.client.list("w/", countOnly: true).count == 201)
                 try await cluster.waitUntilEqual()
@@ -220,6 +242,7 @@ extension ClusterTests {
                     request.isLearner = true
                     let add = request
                     var id: UInt64 = 0
+
                     // Members count as healthy after five seconds. An attempt without an answer may have succeeded.
                     try await eventually("the learner is added") {
                         let error = await failure { id = try await client.memberAdd(add).member.id }
@@ -230,6 +253,7 @@ extension ClusterTests {
                     }
                     let added = try await client.memberList(isLinearizable: false).members
                     #expect(added.contains { $0.id == id }, "round \(round)")
+
                     try await eventually("the learner is removed") {
                         let error = await failure { _ = try await client.memberRemove(id: id) }
                         return error == nil || error?.message == "etcdserver: member not found"
@@ -243,20 +267,23 @@ extension ClusterTests {
         @Test("a member moves to another address")
         func update() async throws {
             try await withCluster(3, hasLinks: true) { cluster in
-                guard let links = cluster.links else { return }
+                let links = try #require(cluster.links)
                 let (leader, followers) = try await cluster.roles()
                 let member = followers[0]
                 let port = try await links.open(to: member.name, port: member.server.peerPort)
                 let url = "http://127.0.0.1:\(port)"
+
                 let line = "member update \(try await member.hexID()) --peer-urls=\(url)"
                 try await eventually("the address is taken") {
                     ["", "etcdserver: Peer URLs already exists"].contains(try await leader.etcdctlError(line))
                 }
+
                 for one in cluster.members {
                     try await eventually("\(one.name) lists the new address") {
                         try await one.client.memberList().members.contains { $0.peerUrls == [url] }
                     }
                 }
+
                 await member.server.killHard()
                 try await surely { try await leader.client.put("while away", "1") }
                 try await member.server.start()

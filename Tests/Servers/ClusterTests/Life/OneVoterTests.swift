@@ -61,7 +61,8 @@ extension ClusterTests {
             try await launchWithoutPeers(old)
             try b.launch([])
             try await eventually("it waits for a majority") { old.log.contains("the recovery waits for a leader") }
-            #expect(old.log.contains(Self.recovery) && !b.log.contains("became leader"))
+            #expect(old.log.contains(Self.recovery))
+            #expect(!b.log.contains("became leader"))
 
             try await a.start()
             try await waitUntilRecorded(old, by: [a, b, old])
@@ -285,7 +286,8 @@ extension ClusterTests {
 
         private func expectStop(of old: ManagedHost, for new: ManagedHost) async throws {
             try await eventually("the old machine stops") { !old.isRunning }
-            #expect(old.log.contains(Self.refusal) && old.log.contains(new.peerURL), "\(old.log)")
+            #expect(old.log.contains(Self.refusal), "\(old.log)")
+            #expect(old.log.contains(new.peerURL), "\(old.log)")
 
             try await write("k", at: new)
             expectQuiet([new])
@@ -295,7 +297,8 @@ extension ClusterTests {
             for host in hosts {
                 let log = host.log
                 let alarms = [Self.recovery, Self.restart, Self.shutOut].filter { log.contains($0) }
-                #expect(host.isRunning && alarms.isEmpty, "\(log)", sourceLocation: sourceLocation)
+                #expect(host.isRunning, "\(log)", sourceLocation: sourceLocation)
+                #expect(alarms.isEmpty, "\(log)", sourceLocation: sourceLocation)
             }
         }
     }

@@ -22,28 +22,38 @@ extension ClusterTests {
                 let last = followers[0]
                 try await surely { try await leader.client.put("k", "v") }
                 try await eventually("it is everywhere") { try await last.localValue("k") == "v" }
+
                 let channel = try await RawChannel(last)
                 let watch = channel.watch(requiringLeader: true)
                 let patient = channel.watch(requiringLeader: false)
-                let (first, second) = (try await watch.next(), try await patient.next())
-                #expect(first != nil && second != nil)
+                let first = try await watch.next()
+                let second = try await patient.next()
+                #expect(first != nil)
+                #expect(second != nil)
 
                 await leader.server.killHard()
                 await followers[1].server.killHard()
                 let lost = ContinuousClock.now
                 try await eventually("the member knows of no leader") { (await last.status())?.leader == 0 }
+
                 let status = try await last.client.status()
-                #expect(status.errors == ["etcdserver: no leader"] && status.leader == 0 && !status.isLearner)
-                #expect(status.raftIndex >= status.raftAppliedIndex && status.raftAppliedIndex > 0)
+                #expect(status.errors == ["etcdserver: no leader"])
+                #expect(status.leader == 0)
+                #expect(!status.isLearner)
+                #expect(status.raftIndex >= status.raftAppliedIndex)
+                #expect(status.raftAppliedIndex > 0)
+
                 // These calls fail within an election timeout. Calls that already wait get other errors.
                 #expect(await channel.range("k", requiringLeader: true) == .failure(Self.noLeader))
                 #expect(await channel.watch(requiringLeader: true).end == Self.noLeader)
                 #expect(try await last.localValue("k") == "v")
+
                 // The gRPC health check still reports SERVING. Otherwise clients would drop every member during an
                 // election.
                 #expect(await channel.healthCheck() == .serving)
                 let health = try await HTTPProbe.get(port: last.server.clientPort, "/health", timeoutSeconds: 60)
                 #expect(health.status == 503)
+
                 let write = await failure { try await last.client.put("k", "w") }
                 #expect(write?.code == .unavailable || write?.code == .deadlineExceeded, "\(String(describing: write))")
                 // A client whose time limit is longer than the server's gets etcd's error.
@@ -58,12 +68,14 @@ extension ClusterTests {
                 // The wait starts when the member notices that the leader is lost, which takes at most one election
                 // timeout.
                 #expect(took > TestCluster.electionTimeout * 2, "cancelled after \(took)")
+
                 try cluster.launchAll()
                 try await cluster.waitUntilServing()
                 try await eventually("it has a leader and nothing to say against itself") {
                     let healed = try await last.client.status()
                     return healed.errors.isEmpty && healed.leader != 0
                 }
+
                 // A stream that does not require a leader stays open while there is no leader.
                 let revision = try await surely { try await last.client.put("k", "x") }
                 var seen: Int64 = 0
@@ -82,14 +94,17 @@ extension ClusterTests {
                 let (leader, followers) = try await cluster.roles()
                 try await cluster.waitUntilEqual()
                 let channel = try await RawChannel(followers[0])
+
                 // The election cannot end while the third member is suspended.
                 followers[1].server.signal(SIGSTOP)
                 await leader.server.killHard()
                 try await eventually("the member knows of no leader") { (await followers[0].status())?.leader == 0 }
+
                 let watch = channel.watch(requiringLeader: true)
                 async let range = channel.range("k", requiringLeader: true)
                 // Calls of one connection arrive in order, so the member has the watch after this answer.
                 _ = try await channel.range("k", requiringLeader: false).get()
+
                 followers[1].server.signal(SIGCONT)
                 let first = try #require(try await watch.next())
                 #expect(try Etcdserverpb_WatchResponse(serializedBytes: first).created)
@@ -101,17 +116,20 @@ extension ClusterTests {
         @Test("an isolated leader answers no linearizable reads, and its writes are neither lost nor repeated")
         func cutOffLeader() async throws {
             try await withCluster(3, hasLinks: true) { cluster in
-                guard let links = cluster.links else { return }
+                let links = try #require(cluster.links)
                 let (leader, followers) = try await cluster.roles()
                 try await surely { try await leader.client.put("k", "before") }
+
                 links.set(.silent, between: leader.name, and: cluster.members.map(\.name))
                 let successor = try await cluster.leader(among: followers)
                 let revision = try await surely { try await successor.client.put("k", "after") }
+
                 let stale = cluster.client([leader], timeoutSeconds: 2)
                 let read = try? await stale.get("k")
                 #expect(read == nil, "a leader that was cut off answered \(String(describing: read))")
                 #expect(await failure { try await stale.put("in doubt", "1") } != nil)
                 #expect(try await leader.localValue("k") == "before")
+
                 links.openAll()
                 try await eventually("the old leader follows") { try await leader.localValue("k") == "after" }
                 #expect(try await leader.client.get("k").kvs.first?.modRevision == revision)
@@ -132,7 +150,11 @@ private struct RawChannel {
         /// The final status of the stream, after all its messages.
         var end: RPCStatus {
             get async {
-                do throws(RPCStatus) { while try await stream.next() != nil {} } catch { return error }
+                do throws(RPCStatus) {
+                    while try await stream.next() != nil {}
+                } catch {
+                    return error
+                }
                 return RPCStatus(.ok, "")
             }
         }
@@ -155,11 +177,14 @@ private struct RawChannel {
         request.key = Data(key.utf8)
         request.serializable = true
         let message = (try? request.serializedBytes() as [UInt8]) ?? []
+
         do throws(RPCStatus) {
             return .success(
                 try await channel.unary(
                     RPCPath(.range), message, metadata: metadata(requiringLeader), deadline: .now() + .seconds(60)))
-        } catch { return .failure(error) }
+        } catch {
+            return .failure(error)
+        }
     }
 
     func healthCheck() async -> Grpc_Health_V1_HealthCheckResponse.ServingStatus? {

@@ -17,15 +17,19 @@ extension ClusterTests {
             let port = try FreePorts.next()
             let cluster = try await TestCluster(3)
             let first = cluster[0]
+
             do {
                 try first.server.launch(["--listen-metrics-urls", "http://127.0.0.1:\(port)"])
                 try await eventually("it tells of its health") {
                     (try? await HTTPProbe.get(port: port, "/livez", timeoutSeconds: 5))?.status == 200
                 }
+
                 #expect(try await HTTPProbe.get(port: port, "/metrics").status == 200)
                 #expect(try await HTTPProbe.get(port: port, "/health?serializable=true").status == 200)
                 let health = try await HTTPProbe.get(port: port, "/health")
-                #expect(health.status == 503 && health.body.contains("RAFT NO LEADER"), "\(health)")
+                #expect(health.status == 503, "\(health)")
+                #expect(health.body.contains("RAFT NO LEADER"), "\(health)")
+
                 // As with etcd, early requests wait and are not refused.
                 let early = Task { try await first.server.etcdctl(["put", "early", "1"]) }
                 let silence = try await HTTPProbe.exchange(
@@ -33,6 +37,7 @@ extension ClusterTests {
                     timeoutSeconds: 1)
                 #expect(silence.isEmpty)
                 #expect(!first.server.logText.contains(Self.readyLine))
+
                 for member in cluster.members.dropFirst() { try member.server.launch() }
                 #expect(try await early.value.output == "OK\n")
                 for member in cluster.members { try await checkReady(member) }
@@ -41,6 +46,7 @@ extension ClusterTests {
                 await cluster.stop()
                 throw TestFailure("\(error)\n\(tails)")
             }
+
             await cluster.discard()
         }
 
@@ -48,9 +54,12 @@ extension ClusterTests {
         private func checkReady(_ member: TestMember) async throws {
             try await eventually("\(member.name) is ready") { member.server.logText.contains(Self.readyLine) }
             let status = try await member.client.status()
-            #expect(status.leader != 0 && status.errors.isEmpty, "\(status)")
+            #expect(status.leader != 0, "\(status)")
+            #expect(status.errors.isEmpty, "\(status)")
+
             let listed = try await member.client.memberList().members.first { $0.id == status.header.memberID }
-            #expect(listed?.name == member.name && listed?.clientUrls == [member.server.endpoint])
+            #expect(listed?.name == member.name)
+            #expect(listed?.clientUrls == [member.server.endpoint])
             try await member.client.put("from \(member.name)", "1")
         }
 
@@ -71,12 +80,14 @@ extension ClusterTests {
                     }
                     try await group.waitForAll()
                 }
+
                 #expect(try await cluster[0].client.list("first of ", countOnly: true).count == 3)
             } catch {
                 let tails = cluster.logTails
                 await cluster.stop()
                 throw TestFailure("\(error)\n\(tails)")
             }
+
             await cluster.discard()
         }
 
@@ -88,10 +99,12 @@ extension ClusterTests {
                 let newcomer = try await cluster.newcomer()
                 try await cluster.add(newcomer, through: leader, isLearner: true)
                 let id = try await cluster.listed(newcomer).id
+
                 try newcomer.server.launch()
                 try await eventually("the learner is ready") {
                     newcomer.server.logText.contains(Self.readyLine)
                 }
+
                 _ = try await cluster[0].client.memberPromote(id: id)
                 #expect(try await cluster.listed(newcomer).isLearner == false)
             }

@@ -6,11 +6,13 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
+    /// A member that has lost its log votes again only when it cannot undo an acknowledged write.
     @Suite("members that have lost their log") struct RecoveryTests {
         enum Loss: CaseIterable { case flippedBit, logFolder, logAndStore, everything }
 
         private func cause(_ loss: Loss, at member: TestMember) throws {
-            let (files, log) = (FileManager.default, member.dataDirectory + "/member/wal")
+            let files = FileManager.default
+            let log = member.dataDirectory + "/member/wal"
             switch loss {
             case .logFolder: try files.removeItem(atPath: log)
             case .everything: try member.wipe()
@@ -29,8 +31,10 @@ extension ClusterTests {
         private func loseMajority(of cluster: TestCluster) async throws {
             try await surely { try await cluster[0].client.put("early", "1") }
             try await cluster.waitUntilEqual()
+
             await cluster[1].server.terminate()
             try await surely { try await cluster[0].client.put("late", "2") }
+
             await cluster[0].server.killHard()
             await cluster[2].server.killHard()
             try cluster[2].wipe()
@@ -47,10 +51,12 @@ extension ClusterTests {
                 try await cluster.waitUntilEqual()
                 let note = cluster[2].dataDirectory + "/member/wal/repair.note"
                 try await eventually("the member knows its peers") { FileManager.default.fileExists(atPath: note) }
+
                 await cluster[2].server.terminate()
                 try cause(loss, at: cluster[2])
                 try await cluster[2].server.start()
                 try await cluster[2].server.waitForLog("this member votes again")
+
                 await cluster[0].server.terminate()
                 try await surely { try await cluster[2].client.put("after", "2") }
                 #expect(try await cluster[2].localValue("before") == "1")
@@ -61,7 +67,9 @@ extension ClusterTests {
         func waits() async throws {
             try await withCluster(3) { cluster in
                 try await loseMajority(of: cluster)
+
                 try await cluster[0].server.start()
+
                 for member in [cluster[1], cluster[2]] {
                     try await member.server.waitUntilServing()
                     #expect(try await surely { try await member.client.get("late") }.count == 1)
@@ -75,12 +83,16 @@ extension ClusterTests {
                 try await loseMajority(of: cluster)
                 let martletctl = try Binaries.martlet() + "ctl"
                 let command = ["member", "accept-data-loss", "--data-dir"]
+
+                // The command refuses a member that is not recovering.
                 #expect(
                     try await cluster[0].server.etcdctl(command + [cluster[1].dataDirectory], program: martletctl)
                         .exitStatus == 1)
+
                 #expect(
                     try await cluster[0].server.etcdctl(command + [cluster[2].dataDirectory], program: martletctl)
                         .exitStatus == 0)
+
                 try await cluster[2].server.waitUntilServing()
                 #expect(try await surely { try await cluster[2].client.get("early") }.count == 1)
                 #expect(try await surely { try await cluster[2].client.get("late") }.count == 0)

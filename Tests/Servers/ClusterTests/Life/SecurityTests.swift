@@ -20,11 +20,13 @@ extension ClusterTests {
             let strangers = try await Certificates(name: "another CA")
             try await files.issue("member", serial: 1)
             try await strangers.issue("member", serial: 2)
+
             let good = arguments(files, "member")
             try await withCluster(3, good, peerScheme: "https") { cluster in
                 let (leader, followers) = try await cluster.roles()
                 try await surely { try await followers[0].client.put("over TLS", "1") }
                 try await cluster.waitUntilEqual()
+
                 let away = followers[0]
                 await away.server.killHard()
 
@@ -41,6 +43,7 @@ extension ClusterTests {
                 try await away.server.start()
                 try await cluster.waitUntilEqual()
             }
+
             files.folder.remove()
             strangers.folder.remove()
         }
@@ -51,18 +54,21 @@ extension ClusterTests {
             try await files.issue("member", serial: 1)
             try await withCluster(3, arguments(files, "member"), peerScheme: "https") { cluster in
                 try await surely { try await cluster[0].client.put("k", "1") }
+
                 try await files.issue("member", serial: 77)
                 let (_, followers) = try await cluster.roles()
                 try await eventually("the new certificate is shown") {
                     try await Certificates.serial(
                         port: followers[0].server.peerPort, files, client: "member") == "serial=4D"
                 }
+
                 // New connections also work with the new certificates.
                 await followers[1].server.killHard()
                 try await followers[1].server.start()
                 try await surely { try await followers[1].client.put("k", "2") }
                 try await cluster.waitUntilEqual()
             }
+
             files.folder.remove()
         }
     }

@@ -21,6 +21,7 @@ extension ClusterTests {
             try await withCluster(3, TestCluster.rareElections, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 let term = try await leader.client.status().raftTerm
+
                 let sync = Duration.milliseconds(300)
                 try leader.slowDisk?.set(sync: sync)
                 for number in 0..<6 {
@@ -29,8 +30,10 @@ extension ClusterTests {
                     }
                     #expect(time >= sync, "a write was answered before the leader's disk had it")
                 }
+
                 // Writes that arrive during one sync share the next.
-                let (port, syncs) = (leader.server.clientPort, "etcd_disk_wal_fsync_duration_seconds_count")
+                let port = leader.server.clientPort
+                let syncs = "etcd_disk_wal_fsync_duration_seconds_count"
                 let before = try await HTTPProbe.metric(port: port, syncs)
                 try leader.slowDisk?.set(sync: Self.endless)
                 async let writes: Void = forEach(0..<100, atOnce: 100) { number in
@@ -42,8 +45,10 @@ extension ClusterTests {
                 try leader.slowDisk?.reset()
                 try await writes
                 #expect(try await HTTPProbe.metric(port: port, syncs) - before < 10)
+
                 let status = try await leader.client.status()
-                #expect(status.leader == status.header.memberID && status.raftTerm == term, "leadership moved")
+                #expect(status.leader == status.header.memberID, "leadership moved")
+                #expect(status.raftTerm == term, "leadership moved")
                 try await cluster.waitUntilEqual()
             }
         }
@@ -52,8 +57,10 @@ extension ClusterTests {
         func slowFollower() async throws {
             try await withCluster(3, TestCluster.rareElections, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
+
                 try followers[0].slowDisk?.set(sync: Self.endless, write: .milliseconds(20))
                 for number in 0..<30 { _ = try await leader.client.put("slow/\(number)", "1") }
+
                 try followers[0].slowDisk?.reset()
                 try await cluster.waitUntilEqual()
             }
@@ -65,11 +72,13 @@ extension ClusterTests {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 try leader.slowDisk?.set(sync: TestCluster.electionTimeout * 8)
+
                 // The leader notices the problem when it must sync a write.
                 let client = cluster.client(followers)
                 try await surely { try await client.put("during", "1") }
                 let successor = try await cluster.leader(among: followers)
                 try await surely { try await successor.client.put("during", "2") }
+
                 try leader.slowDisk?.reset()
                 await client.close()
                 try await cluster.waitUntilEqual()
@@ -81,6 +90,7 @@ extension ClusterTests {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 for member in cluster.members { try member.slowDisk?.set(sync: TestCluster.electionTimeout * 3) }
                 for member in cluster.members { try await surely { try await member.client.put("slow", "1") } }
+
                 let (leader, followers) = try await cluster.roles()
                 await leader.server.killHard()
                 let successor = try await cluster.leader(among: followers)
@@ -93,6 +103,7 @@ extension ClusterTests {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 let client = cluster.client()
                 for member in cluster.members { try member.slowDisk?.set(sync: .milliseconds(100)) }
+
                 let answered = NIOLockedValueBox(0)
                 let acknowledged = try await withThrowingTaskGroup(of: Int?.self) { group in
                     for number in 0..<40 {
@@ -103,21 +114,25 @@ extension ClusterTests {
                             return number
                         }
                     }
+
                     // Some writes are acknowledged, and others wait for their sync.
                     try await eventually("some are acknowledged") { answered.withLockedValue { $0 } >= 10 }
                     for member in cluster.members { member.server.signal(SIGKILL) }
                     for member in cluster.members { await member.server.killHard() }
                     for member in cluster.members { try member.slowDisk?.reset() }
                     try cluster.launchAll()
+
                     var acknowledged: [Int] = []
                     for try await case let number? in group { acknowledged.append(number) }
                     return acknowledged
                 }
+
                 try await cluster.waitUntilServing()
                 let found = Set(try await client.list("sync/").kvs.map { String(decoding: $0.key, as: UTF8.self) })
                 let lost = acknowledged.filter { !found.contains("sync/\($0)") }
                 #expect(lost.isEmpty, "acknowledged writes are lost")
                 #expect(!acknowledged.isEmpty)
+
                 await client.close()
                 try await cluster.waitUntilEqual()
             }

@@ -21,7 +21,10 @@ extension ClusterTests {
             let client = try server.client()
             let before = try await client.status()
             let id = before.header.memberID
-            #expect(before.errors.isEmpty && before.leader == id && !before.isLearner && before.raftTerm > 0)
+            #expect(before.errors.isEmpty)
+            #expect(before.leader == id)
+            #expect(!before.isLearner)
+            #expect(before.raftTerm > 0)
             #expect(before.raftTerm == before.header.raftTerm)
 
             let full = "memberID:\(id) alarm:NOSPACE "
@@ -30,20 +33,24 @@ extension ClusterTests {
             if server.kind == .martlet {
                 #expect(indexes.allSatisfy { $0.committed >= $0.applied }, "\(indexes)")
             }
-            #expect(indexes.count > 10 && indexes.allSatisfy { $0.applied >= before.raftAppliedIndex })
+            #expect(indexes.count > 10)
+            #expect(indexes.allSatisfy { $0.applied >= before.raftAppliedIndex })
             try await eventually("the alarm is among the errors") { try await client.status().errors == [full] }
 
             try await set(.activate, id, client)
             #expect(try await errors(client) == [full, "memberID:\(id) alarm:CORRUPT "])
+
             // A member ID of 0 is left out of the text.
             try await set(.activate, 0, client)
             try await set(.activate, 77, client)
             let all: Set = [full, "memberID:\(id) alarm:CORRUPT ", "memberID:77 alarm:CORRUPT ", "alarm:CORRUPT "]
             #expect(try await errors(client) == all)
+
             for member in [id, 0, 77] { try await set(.deactivate, member, client) }
             #expect(try await errors(client) == [full])
             let after = try await client.status()
-            #expect(after.raftIndex >= after.raftAppliedIndex && after.leader == id)
+            #expect(after.raftIndex >= after.raftAppliedIndex)
+            #expect(after.leader == id)
             await client.close()
         }
 
@@ -63,6 +70,7 @@ extension ClusterTests {
                 }
                 return false
             }
+
             let polling = Task {
                 var indexes: [Indexes] = []
                 repeat {
@@ -71,6 +79,7 @@ extension ClusterTests {
                 } while !isDone.withLockedValue { $0 } || indexes.count <= 10
                 return indexes
             }
+
             let isFull = await writing.value
             let indexes = try await polling.value
             guard isFull else { throw TestFailure("500 writes did not fill the store") }

@@ -11,7 +11,9 @@ extension ClusterTests {
         private let nas: ManagedHost
 
         init() async throws {
-            (a, b, nas) = (try ManagedHost("a"), try ManagedHost("b"), try ManagedHost("nas"))
+            a = try ManagedHost("a")
+            b = try ManagedHost("b")
+            nas = try ManagedHost("nas")
             try await a.start("--cluster-init")
             try await b.start("--join", try await a.token())
             try await b.waitUntilVoting()
@@ -26,7 +28,8 @@ extension ClusterTests {
 
         private func awaitWaiting() async throws {
             try await eventually("it waits") { self.nas.log.contains("cannot start, and waits") }
-            #expect(nas.log.contains("martletctl invite --store-only") && nas.isRunning)
+            #expect(nas.log.contains("martletctl invite --store-only"))
+            #expect(nas.isRunning)
         }
 
         @Test("it follows the servers' quota, also after a change, and cannot be made the leader")
@@ -34,9 +37,11 @@ extension ClusterTests {
             try nas.launchContainer(try await a.token("token create --store-only"), "--quota-backend-bytes=1000")
             try await nas.waitUntilVoting()
             try await a.lines("put k " + String(repeating: "v", count: 5000))
+
             #expect(try await quota(of: nas) == "\(2 << 30)")
             #expect(try await a.lines("alarm list").isEmpty)
             #expect(try await !a.run("doctor").output.contains("flags-differ"))
+
             let id = try await a.lines("member list").first { $0.contains("store-only") }?.prefix { $0 != "," } ?? ""
             let move = try await a.run("move-leader \(id)", at: a.clientURL + "," + b.clientURL)
             #expect(move.errors.contains("store-only"))
@@ -54,6 +59,7 @@ extension ClusterTests {
             try nas.setClock(daysAhead: 1)
             try nas.launchContainer(try await a.token("token create --store-only"))
             try await nas.waitUntilVoting()
+
             try await eventually("it is removed") { try await self.a.run("member remove store-only").exitStatus == 0 }
             nas.kill()
 
@@ -69,18 +75,22 @@ extension ClusterTests {
             try FileManager.default.createSymbolicLink(atPath: nas.data, withDestinationPath: disk.directory)
             try nas.launchContainer(try await a.token("token create --store-only"))
             try await nas.waitUntilVoting()
+
             try await disk.freeze()
             try await a.lines("put frozen 1")
             try await disk.thaw()
+
             try await disk.fill()
             try await eventually("the doctor finds the full disk") {
                 try await self.a.lines("put k " + String(repeating: "v", count: 5000))
                 return try await self.a.run("doctor").output.contains("The disk of store-only is full")
             }
+
             // An alarm would be in the log by the time that this member has applied a later write.
             try await a.lines("put last 1")
             try await eventually("it has the write") { try await self.nas.lines("get last") == ["last", "1"] }
             #expect(try await a.lines("alarm list").isEmpty)
+
             nas.kill()
             await disk.unmount()
             folder.remove()
@@ -91,6 +101,7 @@ extension ClusterTests {
             let first = try await a.token("token create --store-only")
             try nas.launchContainer(first)
             try await nas.waitUntilVoting()
+
             // Without a server that accepts the new code, its data and its vote stay.
             let unused = try await a.token("member replace store-only")
             for host in [b, nas] { host.kill() }
@@ -101,6 +112,7 @@ extension ClusterTests {
 
             try await eventually("it is removed") { try await self.a.run("member remove store-only").exitStatus == 0 }
             try await awaitWaiting()
+
             nas.kill()
             try nas.launchContainer(first)
             try await awaitWaiting()
@@ -124,6 +136,7 @@ extension ClusterTests {
             try FileManager.default.removeItem(atPath: nas.data)
             try nas.launchContainer(second)
             try await awaitWaiting()
+
             nas.kill()
             try nas.launchContainer(try await a.token("member replace store-only"))
             try await nas.waitUntilVoting()

@@ -6,13 +6,16 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
+    /// Changes to a store that only a comparison of the members' hashes can find.
     @Suite("records that change with valid checksums") struct StoredHashTests {
         @Test("--corrupt-check-time names the member, and InitialCorruptCheck refuses its start")
         func changedValue() async throws {
             try await withCluster(3, ["--corrupt-check-time=200ms", "--auto-repair=false"]) { cluster in
                 try await surely { try await cluster[0].client.put("the key", "right value") }
                 try await cluster.waitUntilEqual()
-                let (server, id) = (cluster[2].server, try await cluster[2].hexID())
+
+                let server = cluster[2].server
+                let id = try await cluster[2].hexID()
                 let gate = ["--feature-gates=InitialCorruptCheck=true"]
                 await server.terminate()
                 try server.launch(gate)
@@ -25,6 +28,7 @@ extension ClusterTests {
                 try await eventually("the alarm names only that member") {
                     try await cluster[0].client.alarm(.init()).alarms.map { String($0.memberID, radix: 16) } == [id]
                 }
+
                 await server.terminate()
                 try server.launch(gate)
                 try await server.waitForLog("\(id) found data inconsistency with peers")
@@ -36,8 +40,10 @@ extension ClusterTests {
         /// checksum changes by the difference of the values' checksums.
         static func changeValue(in file: URL) throws {
             var bytes = try Data(contentsOf: file)
-            let (old, new) = (Data("right value".utf8), Data("wrong value".utf8))
+            let old = Data("right value".utf8)
+            let new = Data("wrong value".utf8)
             let difference = [old, new].map { $0.withUnsafeBytes { CRC32C.checksum($0) } }.reduce(0, ^)
+
             while let value = bytes.range(of: old) {
                 let key = try #require(bytes[..<value.lowerBound].range(of: Data("the key".utf8), options: .backwards))
                 bytes.replaceSubrange(value, with: new)

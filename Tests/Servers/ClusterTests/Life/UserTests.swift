@@ -20,6 +20,7 @@ extension ClusterTests {
                 _ = try await clients[0].roleAdd(.with { $0.name = "r" })
                 _ = try await clients[0].userGrantRole(.with { ($0.user, $0.role) = ("root", "root") })
                 _ = try await clients[0].authEnable()
+
                 for round in 0..<12 {
                     let giver = clients[round % clients.count]
                     let taker = cluster.members[(round + 1) % clients.count]
@@ -28,11 +29,13 @@ extension ClusterTests {
                     }
                     let root = try Self.client(taker, try await token("root"))
                     let ann = try Self.client(taker, try await token("ann"))
+
                     _ = try await root.put(.with { $0.key = Data("k".utf8) })
                     let read = Etcdserverpb_RangeRequest.with { $0.key = Data("k".utf8) }
                     await #expect(throws: ClientError(.permissionDenied, "etcdserver: permission denied")) {
                         _ = try await ann.range(read)
                     }
+
                     _ = try await root.roleGrantPermission(
                         .with {
                             $0.name = "r"
@@ -40,9 +43,11 @@ extension ClusterTests {
                         })
                     _ = try await root.userGrantRole(.with { ($0.user, $0.role) = ("ann", "r") })
                     #expect(try await ann.range(read).count == 1)
+
                     _ = try await root.userRevokeRole(.with { ($0.name, $0.role) = ("ann", "r") })
                     for client in [root, ann] { await client.close() }
                 }
+
                 for client in clients { await client.close() }
             }
         }
