@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import Testing
@@ -47,7 +48,7 @@ struct ClusterTour {
     /// The stranger has the dead member's data and trusts the cluster's CA. Only its certificate's issuer is wrong.
     private func refuseForeignPeer(_ command: [String], at survivors: [Int]) async throws {
         let foreign = folder.path("foreign")
-        let issued = try await Shell.run([Transcript.root + "/scripts/certificates", foreign, "127.0.0.1"])
+        let issued = try await Shell.run([Repository.path("scripts/certificates"), foreign, "127.0.0.1"])
         try #require(issued.exitStatus == 0, "\(issued.errors)")
 
         let log = folder.path("stranger.log")

@@ -3,6 +3,7 @@ import MartletConformanceRuns
 import MartletTestSupport
 import Testing
 
+/// The debug build passes the quick cases of the conformance suite.
 @Suite(.timeLimit(.minutes(20))) struct ConformanceRunTests {
     /// `make test-servers` also runs the cases that need a process of their own, and those on limits, whose many
     /// megabytes take long without optimisation.

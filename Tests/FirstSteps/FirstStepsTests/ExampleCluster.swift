@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import Testing
@@ -21,7 +22,7 @@ final class ExampleCluster {
     func start() async throws {
         try Data().write(to: URL(fileURLWithPath: scriptLog))
         let arguments = [
-            Transcript.root + "/scripts/cluster", "--bin", programs, "--folder", directory, "--ports",
+            Repository.path("scripts/cluster"), "--bin", programs, "--folder", directory, "--ports",
             ports.map(String.init).joined(separator: ","),
         ]
         let started = try ChildProcess(arguments, output: scriptLog, errors: scriptLog, hasOwnGroup: true)

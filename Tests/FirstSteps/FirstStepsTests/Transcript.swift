@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletServerProcesses
 import MartletTestSupport
 import Testing
@@ -10,7 +11,6 @@ struct Transcript {
         var output = ""
     }
 
-    static let root = URL(fileURLWithPath: #filePath + "/../../..").standardized.path
     /// The last line of a command that runs until the reader ends it.
     private static let interruption = "^C\n"
 
@@ -20,7 +20,7 @@ struct Transcript {
     static var headings: [String] { sections.filter { $0.text.contains("```console\n") }.map(\.heading) }
 
     private static var sections: [(heading: String, text: String)] {
-        Shell.read(root + "/README.md").components(separatedBy: "\n##").map { text in
+        Shell.read(Repository.path("README.md")).components(separatedBy: "\n##").map { text in
             (String(text.drop { "# ".contains($0) }.prefix { $0 != "\n" }), text)
         }
     }
@@ -29,6 +29,7 @@ struct Transcript {
     init(_ heading: String, replacing: [(shown: String, used: String)] = []) throws {
         var text = try #require(Self.sections.first { $0.heading == heading }).text
         for (shown, used) in replacing { text = text.replacing(shown, with: used) }
+
         for block in text.components(separatedBy: "```") where block.hasPrefix("console\n") {
             for line in block.components(separatedBy: "\n").dropFirst().dropLast() {
                 if line.hasPrefix("$ ") {
@@ -41,14 +42,15 @@ struct Transcript {
         try #require(steps.contains { !$0.output.isEmpty })
     }
 
-    /// Runs the commands in a folder that stands for the clone, and compares what they print.
+    /// Runs the commands in a directory that stands for the clone, and compares what they print.
     func check(in folder: TestDirectory, environment: [String: String] = [:]) async throws {
         let programs = URL(fileURLWithPath: try Binaries.martlet()).deletingLastPathComponent().path
         try FileManager.default.createDirectory(atPath: folder.path(".build-dev"), withIntermediateDirectories: true)
         try FileManager.default.createSymbolicLink(
             atPath: folder.path(".build-dev/debug"), withDestinationPath: programs)
         try FileManager.default.createSymbolicLink(
-            atPath: folder.path("manifests"), withDestinationPath: Self.root + "/manifests")
+            atPath: folder.path("manifests"), withDestinationPath: Repository.path("manifests"))
+
         // Each command has a shell of its own, so those that change the shell are repeated.
         var settings = ["cd '\(folder.root)'", "exec 2>&1", "PATH='\(programs)':$PATH"]
         let environment = environment.merging(["ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "60s"]) { $1 }
@@ -58,6 +60,7 @@ struct Transcript {
             let shell = try ChildProcess(
                 ["/bin/bash", "-c", script], environment: environment, output: log, errors: log)
             defer { shell.signal(SIGKILL) }
+
             var expected = step.output
             if expected.hasSuffix(Self.interruption) {
                 expected.removeLast(Self.interruption.count)
@@ -66,12 +69,14 @@ struct Transcript {
             } else {
                 try #require(await shell.wait(atMost: .seconds(300)) != nil, "\(step.command) does not end")
             }
+
             #expect(Self.stable(Shell.read(log)) == Self.stable(expected), "\(step.command)")
             if ["export ", ". "].contains(where: step.command.hasPrefix) { settings.append(step.command) }
         }
     }
 
-    /// The lines without what differs between runs. A member's ID follows from its port, and orders the list of members.
+    /// The lines without what differs between runs. A member's ID follows from its port, and orders the list of
+    /// members.
     private static func stable(_ output: String) -> [String] {
         let lines = output.components(separatedBy: "\n").map { $0.replacing(/^[0-9a-f]{12,16},/, with: "ID,") }
         return lines.first?.hasPrefix("ID,") == true ? lines.sorted() : lines

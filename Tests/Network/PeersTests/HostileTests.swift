@@ -27,7 +27,7 @@ import Testing
     private func expectWell(_ b: TestMember) async throws {
         let a = try await TestMember(7)
         TestMember.introduce(a, b)
-        // `isConnected` is true only after an answer. Before that, `b` may not accept the connection, and messages on
+        // `isConnected` is true only after a response. Before that, `b` may not accept the connection, and messages on
         // it are lost.
         #expect(try await eventually { a.isConnected(to: b) && b.isConnected(to: a) })
 

@@ -14,9 +14,10 @@ import Testing
 
 @testable import MartletPeers
 
+/// Snapshot transfers between two members, over links that are slow or break.
 @Suite(.timeLimit(.minutes(5)), .serialized) struct SnapshotTests {
     /// Two members. The first one sends to the second one through a proxy.
-    private struct Pair {
+    struct Pair {
         let a: TestMember
         let b: TestMember
         let proxy: Proxy
@@ -27,6 +28,7 @@ import Testing
             b = try await TestMember(2, configure: configure)
             proxy = try await Proxy.start(to: b.port)
             sinks = try TestSinks()
+
             a.network.setMembers([(b.id, ["http://127.0.0.1:\(proxy.port)"])])
             b.knows((a, a.url))
             b.receives(into: sinks)
@@ -45,18 +47,31 @@ import Testing
         let pair = try await Pair()
         let image = try Image.kubernetes(objects: 2000, seed: 1)
         pair.a.sends(image)
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { !pair.a.results.isEmpty })
         #expect(pair.a.results == [true])
+
         let status = try #require(pair.finished())
         let totals = try Image.totals(image.backend)
-        #expect(try pair.sinks.totals() == totals && status.totals.contentChecksum == totals.contentChecksum)
+        #expect(try pair.sinks.totals() == totals)
+        #expect(status.totals.contentChecksum == totals.contentChecksum)
+
         let message = try #require(pair.sinks.state.withLockedValue { $0.messages.first })
-        #expect(message.snapshot?.index == LogIndex(2000) && message.to == pair.b.id && message.from == pair.a.id)
-        #expect(message.type == .snapshot && message.term == Term(3))
-        let (sent, received) = (pair.a.status(pair.b), pair.b.status(pair.a))
-        #expect(sent?.snapshotsSent == 1 && sent?.snapshotBytesConsumed == nil && sent?.snapshotsSendFailed == 0)
-        #expect(received?.snapshotsReceived == 1 && received?.bytesReceived ?? 0 >= status.streamBytes)
+        #expect(message.snapshot?.index == LogIndex(2000))
+        #expect(message.to == pair.b.id)
+        #expect(message.from == pair.a.id)
+        #expect(message.type == .snapshot)
+        #expect(message.term == Term(3))
+
+        let sent = pair.a.status(pair.b)
+        let received = pair.b.status(pair.a)
+        #expect(sent?.snapshotsSent == 1)
+        #expect(sent?.snapshotBytesConsumed == nil)
+        #expect(sent?.snapshotsSendFailed == 0)
+        #expect(received?.snapshotsReceived == 1)
+        #expect(received?.bytesReceived ?? 0 >= status.streamBytes)
+
         // Only the file itself is left.
         let names = try FileManager.default.contentsOfDirectory(atPath: pair.sinks.directory.path).sorted()
         #expect(names.filter { $0 != "incoming.mdb-lock" } == ["incoming.mdb"])
@@ -69,6 +84,7 @@ import Testing
         let image = try Image.kubernetes(objects: 2500, seed: 13)
         let frames = try image.frameCount()
         pair.a.sends(image)
+
         pair.proxy.stall()
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(
@@ -77,17 +93,23 @@ import Testing
                 return (status?.snapshotChunksStored ?? 0) + (status?.snapshotChunksCompressed ?? 0) == UInt64(frames)
             })
         #expect(pair.a.results.isEmpty)
+
         pair.proxy.goOn()
         #expect(try await eventually { pair.a.results == [true] })
+
         let status = try #require(pair.finished())
         let ratio = Double(status.totals.contentBytes) / Double(status.streamBytes)
         print("snapshot of 2500 pods: \(status.totals.contentBytes) B in \(status.streamBytes) B, ratio \(ratio)")
         #expect(ratio >= 3)
         #expect(try pair.sinks.totals() == Image.totals(image.backend))
+
         let sent = try #require(pair.a.status(pair.b))
         // Only the frames up to the high-water mark are uncompressed.
         #expect(
-            1...4 ~= sent.snapshotChunksStored && sent.snapshotChunksCompressed > 10,
+            (1...4).contains(sent.snapshotChunksStored),
+            "\(sent.snapshotChunksStored) stored, \(sent.snapshotChunksCompressed) compressed")
+        #expect(
+            sent.snapshotChunksCompressed > 10,
             "\(sent.snapshotChunksStored) stored, \(sent.snapshotChunksCompressed) compressed")
         await pair.stop()
     }
@@ -97,13 +119,16 @@ import Testing
         let pair = try await Pair { $0.limits.snapshotWindowBytes = 1 << 30 }
         let image = try Image.kubernetes(objects: 2000, seed: 14)
         pair.a.sends(image)
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.results == [true] })
+
         let status = try #require(pair.finished())
         #expect(status.streamBytes > status.totals.contentBytes)
         #expect(try pair.sinks.totals() == Image.totals(image.backend))
         let sent = try #require(pair.a.status(pair.b))
-        #expect(sent.snapshotChunksCompressed == 0 && sent.snapshotChunksStored > 10)
+        #expect(sent.snapshotChunksCompressed == 0)
+        #expect(sent.snapshotChunksStored > 10)
         await pair.stop()
     }
 
@@ -112,12 +137,17 @@ import Testing
         let image = try Image.kubernetes(objects: 5000, seed: 2)
         pair.a.sends(image, compressing: compressing)
         pair.proxy.cut(everyBytes: compressing ? 300_000 : 1_200_000, times: 3)
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { !pair.a.results.isEmpty })
-        #expect(pair.a.results == [true] && pair.proxy.cuts == 3)
+
+        #expect(pair.a.results == [true])
+        #expect(pair.proxy.cuts == 3)
         #expect(try pair.sinks.totals() == Image.totals(image.backend))
         let state = pair.sinks.state.withLockedValue { $0 }
-        #expect(state.begun == 1 && state.finished.count == 1 && state.aborted == 0)
+        #expect(state.begun == 1)
+        #expect(state.finished.count == 1)
+        #expect(state.aborted == 0)
         await pair.stop()
     }
 
@@ -127,10 +157,14 @@ import Testing
         pair.a.sends(image)
         let proxy = pair.proxy
         pair.sinks.state.withLockedValue { $0.beforeFinish = { proxy.cut() } }
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.results == [true] })
+
         let state = pair.sinks.state.withLockedValue { $0 }
-        #expect(state.begun == 1 && state.finished.count == 1 && state.aborted == 0)
+        #expect(state.begun == 1)
+        #expect(state.finished.count == 1)
+        #expect(state.aborted == 0)
         await pair.stop()
     }
 
@@ -138,11 +172,13 @@ import Testing
     @Test func anImageThatIsNotNeededIsNotSent() async throws {
         let pair = try await Pair { $0.limits.snapshotWindowBytes = 1 << 20 }
         pair.b.recorder[\.needsSnapshots] = false
+
         for (number, bytes) in [100_000, 6_000_000].enumerated() {
             pair.a.sends(try Image.noise(bytes: bytes, seed: 13), compressing: false)
             pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
             #expect(try await eventually { pair.a.results.count == number + 1 })
         }
+
         #expect(pair.a.results == [true, true])
         #expect(pair.sinks.state.withLockedValue { $0.begun } == 0)
         #expect(pair.b.recorder[\.needless].map(\.snapshot?.index) == [LogIndex(1), LogIndex(60)])
@@ -156,7 +192,10 @@ import Testing
     @Test func theOutcomeIsHeardAfterARestart() async throws {
         let pair = try await Pair { $0.limits.snapshotKeepTime = .milliseconds(1) }
         pair.a.sends(try Image.kubernetes(objects: 50, seed: 3))
-        let (proxy, recorder, sinks) = (pair.proxy, pair.b.recorder, pair.sinks)
+
+        let proxy = pair.proxy
+        let recorder = pair.b.recorder
+        let sinks = pair.sinks
         sinks.state.withLockedValue { state in
             state.beforeFinish = {
                 recorder[\.needsSnapshots] = false
@@ -164,13 +203,16 @@ import Testing
                 proxy.cut()
             }
         }
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { sinks.state.withLockedValue { $0.finished.count } == 1 })
+
         // This is enough time for the receiver to forget the session. If it still knows the session, the result is the
         // same.
         try await Task.sleep(nanoseconds: 100_000_000)
         proxy.refuse(false)
         #expect(try await eventually { !pair.a.results.isEmpty })
+
         #expect(pair.a.results == [true])
         #expect(sinks.state.withLockedValue { $0.begun } == 1)
         await pair.stop()
@@ -186,14 +228,18 @@ import Testing
             changed[changed.count / 2] ^= 1
             return Bytes(changed)
         }
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.results == [false] })
+
         // The sender gets the error after the receiver has removed all data.
-        #expect(pair.finished() == nil && pair.sinks.state.withLockedValue { $0.aborted } == 1)
+        #expect(pair.finished() == nil)
+        #expect(pair.sinks.state.withLockedValue { $0.aborted } == 1)
         #expect(!FileManager.default.fileExists(atPath: pair.sinks.path))
         #expect(pair.b.log.lines("failed to save incoming database snapshot", "peer=1", "damaged").count == 1)
         #expect(pair.a.log.lines("failed to send database snapshot", "peer=2", "damaged").count == 1)
-        #expect(pair.a.status(pair.b)?.snapshotsSendFailed == 1 && pair.b.status(pair.a)?.snapshotsReceiveFailed == 1)
+        #expect(pair.a.status(pair.b)?.snapshotsSendFailed == 1)
+        #expect(pair.b.status(pair.a)?.snapshotsReceiveFailed == 1)
         await pair.stop()
     }
 
@@ -208,21 +254,26 @@ import Testing
                 return message
             }
         }
+
         let c = try await TestMember(3)
         c.knows((pair.b, pair.b.url))
         // The snapshot is larger than the window, so the first transfer cannot have ended when the second one begins.
         let image = try Image.noise(bytes: 5_000_000, seed: 5)
         pair.a.sends(image, level: 0)
         c.sends(image)
+
         let mayGoOn = NIOLockedValueBox(false)
         pair.sinks.state.withLockedValue { state in
             state.beforeAppend = { _ in while !mayGoOn.withLockedValue({ $0 }) { usleep(1000) } }
         }
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.sinks.state.withLockedValue { $0.begun } == 1 })
+
         // The sender itself refuses a second transfer to the same member.
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.results == [false] })
+
         c.network.send([c.snapshotRequest(to: pair.b)])
         // After one round of the event loops, the second offer is queued behind the data of the first transfer.
         #expect(try await eventually { offers.withLockedValue { $0 } == [pair.a.id, c.id] })
@@ -230,9 +281,11 @@ import Testing
         mayGoOn.withLockedValue { $0 = true }
         #expect(try await eventually { c.results == [false] && pair.a.results == [false, true] })
         #expect(c.log.lines("failed to send database snapshot", "busy: a snapshot from 1 is being received").count == 1)
+
         c.network.send([c.snapshotRequest(to: pair.b)])
         #expect(try await eventually { c.results == [false, true] })
         #expect(pair.sinks.state.withLockedValue { $0.begun } == 2)
+
         await pair.stop()
         await c.network.stop()
     }
@@ -242,6 +295,7 @@ import Testing
         let c = try await TestMember(3)
         c.knows((pair.b, pair.b.url))
         let image = try Image.noise(bytes: 3_000_000, seed: 6)
+
         // The snapshot of the old leader never ends.
         let isStuck = NIOLockedValueBox(true)
         pair.a.sends(image, level: 0) { number, bytes in
@@ -249,14 +303,19 @@ import Testing
             return bytes
         }
         c.sends(image)
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.status(pair.b)?.snapshotBytesConsumed ?? 0 > 0 })
+
         c.network.send([c.snapshotRequest(to: pair.b, term: 4)])
         #expect(try await eventually { c.results == [true] })
         #expect(try await eventually { pair.a.results == [false] })
         isStuck.withLockedValue { $0 = false }
+
         let state = pair.sinks.state.withLockedValue { $0 }
-        #expect(state.begun == 2 && state.aborted == 1 && state.finished.count == 1)
+        #expect(state.begun == 2)
+        #expect(state.aborted == 1)
+        #expect(state.finished.count == 1)
         await pair.stop()
         await c.network.stop()
     }
@@ -269,6 +328,7 @@ import Testing
         }
         let image = try Image.noise(bytes: 6_000_000, seed: 7)
         pair.a.sends(image, level: 0)
+
         let proxy = pair.proxy
         pair.sinks.state.withLockedValue { state in
             state.beforeAppend = { bytes in
@@ -277,10 +337,12 @@ import Testing
                 proxy.cut()
             }
         }
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.results == [false] })
         #expect(try await eventually { pair.sinks.state.withLockedValue { $0.aborted } == 1 })
         #expect(!FileManager.default.fileExists(atPath: pair.sinks.path))
+
         // The next snapshot is accepted.
         pair.sinks.state.withLockedValue { $0.beforeAppend = nil }
         proxy.refuse(false)
@@ -296,10 +358,12 @@ import Testing
         let image = try Image.noise(bytes: 3_000_000, seed: 8)
         let request = pair.a.snapshotRequest(to: pair.b)
         let failures = { (reason: String) in pair.a.log.lines("failed to send database snapshot", reason).count }
+
         // There is no snapshot to send.
         pair.a.network.send([request])
         #expect(try await eventually { pair.a.results.count == 1 })
         #expect(failures("opening an image") == 1)
+
         // The snapshot cannot be read to its end.
         pair.a.sends(image) { number, bytes in
             if number == 3 { throw Refused() }
@@ -308,6 +372,7 @@ import Testing
         pair.a.network.send([request])
         #expect(try await eventually { pair.a.results.count == 2 })
         #expect(failures("reading the image") == 1)
+
         // The receiver refuses the snapshot, at its beginning and at its end. The second request has a later term,
         // because the receiver may not know yet that the first transfer has ended.
         pair.a.sends(image)
@@ -315,16 +380,19 @@ import Testing
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b, term: 4)])
         #expect(try await eventually { pair.a.results.count == 3 })
         #expect(failures("the snapshot was refused: Refused()") == 1)
+
         pair.b.receives(into: pair.sinks)
         pair.sinks.state.withLockedValue { $0.beforeFinish = { throw Refused() } }
         pair.a.network.send([request])
         #expect(try await eventually { pair.a.results.count == 4 })
         #expect(failures("reason=Refused()") == 1)
+
         // One member is unknown, and another one is removed during the transfer.
         var unknown = request
         unknown.to = MemberID(99)
         pair.a.network.send([unknown])
         #expect(try await eventually { pair.a.results.count == 5 })
+
         let nobody = try ReservedPort()
         pair.a.network.setMembers([(MemberID(9), [nobody.url])])
         unknown.to = MemberID(9)
@@ -332,11 +400,13 @@ import Testing
         #expect(try await eventually { pair.a.network.statuses().first?.snapshotBytesConsumed != nil })
         pair.a.network.setMembers([])
         #expect(try await eventually { pair.a.results.count == 6 })
+
         // The network is stopped during the transfer.
         pair.a.network.setMembers([(MemberID(9), [nobody.url])])
         pair.a.network.send([unknown])
         await pair.stop()
         #expect(pair.a.results == Array(repeating: false, count: 7))
+
         pair.a.network.send([unknown])
         try await eventLoopsCameRound()
         #expect(pair.a.results.count == 7)
@@ -347,131 +417,21 @@ import Testing
         let image = try Image.noise(bytes: 20_000_000, seed: 9)
         pair.a.sends(image, level: 0)
         let gate = pair.sinks.stick(afterBytes: 1_000_000)
+
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { gate.bytes != nil })
+
         let receiver = pair.b.network
         let stopped = Task { await receiver.stop() }
         // The sender does not wait for the receiver's slow disk.
         #expect(try await eventually { pair.a.results == [false] })
         #expect(pair.sinks.state.withLockedValue { $0.aborted } == 0)
+
         gate.open()
         await stopped.value
-        #expect(pair.sinks.state.withLockedValue { $0.aborted } == 1 && pair.finished() == nil)
+        #expect(pair.sinks.state.withLockedValue { $0.aborted } == 1)
+        #expect(pair.finished() == nil)
         await pair.a.network.stop()
         await pair.proxy.stop()
-    }
-
-    /// The receiver accepts no more data of a snapshot whose window is full. Heartbeats still arrive.
-    @Test func aSlowReceiverDelaysNoHeartbeat() async throws {
-        let pair = try await Pair()
-        let image = try Image.noise(bytes: 20_000_000, seed: 10)
-        pair.a.sends(image, level: 0)
-        let gate = pair.sinks.stick(afterBytes: 500_000)
-        pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
-        let window = UInt64(pair.a.network.configuration.limits.snapshotWindowBytes)
-        // The data that the sink has accepted is acknowledged, and a full window is on its way.
-        let isFull = {
-            guard let bytes = gate.bytes, let status = pair.a.status(pair.b) else { return false }
-            return status.snapshotBytesConsumed == bytes && status.bytesSent >= bytes + window
-        }
-        #expect(try await eventually(isFull))
-        for number in 1...30 {
-            pair.a.network.send([pair.a.heartbeat(to: pair.b, number)])
-            #expect(try await eventually { pair.b.received(from: pair.a).count == number })
-        }
-        #expect(isFull())
-        await pair.a.network.stop()
-        #expect(pair.a.results == [false])
-        gate.open()
-        await pair.b.network.stop()
-        await pair.proxy.stop()
-    }
-
-    @Test func bandwidthIsLimited() async throws {
-        let pair = try await Pair { $0.snapshotBytesPerSecondMax = 2_000_000 }
-        let image = try Image.noise(bytes: 3_000_000, seed: 11)
-        pair.a.sends(image, level: 0)
-        let start = NIODeadline.now()
-        pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
-        #expect(try await eventually { pair.a.results == [true] })
-        #expect(NIODeadline.now() - start > .milliseconds(1300))
-        await pair.stop()
-    }
-
-    /// Both sides together hold at most the window and one chunk of a snapshot in memory. The test checks this whenever
-    /// a chunk is made.
-    @Test func memoryIsBounded() async throws {
-        let pair = try await Pair()
-        let image = try Image.noise(bytes: 100_000_000, seed: 12)
-        let (made, taken) = (NIOLockedValueBox(0), NIOLockedValueBox(0))
-        let (mostUnderWay, largestChunk) = (NIOLockedValueBox(0), NIOLockedValueBox(0))
-        let window = pair.a.network.configuration.limits.snapshotWindowBytes
-        pair.sinks.state.withLockedValue { state in
-            // The sink accepts nothing before the sender has filled the window.
-            state.beforeAppend = { bytes in
-                while made.withLockedValue({ $0 }) < window { usleep(1000) }
-                taken.withLockedValue { $0 = bytes }
-            }
-        }
-        pair.a.sends(image, level: 0) { _, bytes in
-            let before = made.withLockedValue { $0 }
-            made.withLockedValue { $0 += bytes.count }
-            mostUnderWay.withLockedValue { $0 = max($0, before + bytes.count - taken.withLockedValue { $0 }) }
-            largestChunk.withLockedValue { $0 = max($0, bytes.count) }
-            return bytes
-        }
-        pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
-        #expect(try await eventually { !pair.a.results.isEmpty })
-        #expect(pair.a.results == [true])
-        #expect(pair.finished()?.streamBytes ?? 0 > 100_000_000)
-        let (most, chunk) = (mostUnderWay.withLockedValue { $0 }, largestChunk.withLockedValue { $0 })
-        print("snapshot of 100 MB: at most \(most) B under way, window \(window) B, chunks of \(chunk) B")
-        // The sink reports accepted data when the next chunk arrives.
-        #expect(most >= window && most < window + 2 * chunk && chunk < 1 << 20)
-        await pair.stop()
-    }
-}
-
-@Suite struct IncomingSnapshotTests {
-    @Test func aLeftoverIsReplacedAndAnAbortLeavesNothing() throws {
-        let directory = try TemporaryDirectory()
-        let path = directory.path + "/incoming.mdb"
-        let image = try Image.kubernetes(objects: 200, seed: 20)
-        for attempt in 0..<3 {
-            let incoming = try IncomingSnapshot(path: path, options: Image.options())
-            let source = try image.source()
-            try incoming.append(try #require(try source.nextChunk(compressing: true)))
-            #expect(incoming.header == source.header)
-            if attempt == 1 {
-                incoming.abort()
-                incoming.abort()
-                #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).isEmpty)
-            }
-            guard attempt == 2 else { continue }
-            while let chunk = try source.nextChunk(compressing: attempt == 2) { try incoming.append(chunk) }
-            let status = try incoming.finish(adjusting: { $0.append(MetaChange(key: "mark", value: "here")) })
-            incoming.abort()
-            #expect(status.header == source.header)
-            #expect(throws: SnapshotError.self) { try incoming.finish() }
-            let backend = try LMDBBackend.open(path: path, options: Image.options())
-            let reader = try backend.makeReader()
-            try reader.begin()
-            defer { reader.end() }
-            #expect(try reader.meta("mark") == "here")
-            #expect(try reader.recordCount() == 200)
-        }
-    }
-
-    @Test func aStreamThatIsCutOffIsNotTaken() throws {
-        let directory = try TemporaryDirectory()
-        let image = try Image.kubernetes(objects: 200, seed: 21)
-        let incoming = try IncomingSnapshot(path: directory.path + "/incoming.mdb", options: Image.options())
-        let source = try image.source()
-        var chunks: [Bytes] = []
-        while let chunk = try source.nextChunk(compressing: true) { chunks.append(chunk) }
-        for chunk in chunks.dropLast() { try incoming.append(chunk) }
-        #expect(throws: SnapshotError.self) { try incoming.finish() }
-        incoming.abort()
-        #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).isEmpty)
     }
 }

@@ -25,6 +25,7 @@ import Testing
         tls.trustedCAFile = files.path("ca.pem")
         var limits = PeerLimits()
         limits.connectTimeout = .seconds(30)
+
         let dialer = PeerDialer(security: try PeerSecurity(tls, logger: Logger(label: "")), limits: limits)
         return try await dialer.connect(ServerURL(member.url), on: group.next())
     }
@@ -33,12 +34,15 @@ import Testing
     func crowd() async throws {
         let files = try PeerFiles()
         let (a, b) = try await pair(files)
+
         var crowd: [PeerConnection] = []
         // The port would refuse the last ones if it had kept the first.
         for _ in 0..<70 { crowd.append(try await connectWithoutCertificate(to: b, files)) }
         try await crowd[0].channel.closed.get()
+
         a.knows((b, b.url))
         #expect(try await eventually { a.isConnected(to: b) })
+
         for connection in crowd { connection.close() }
         for member in [a, b] { await member.network.stop() }
     }
@@ -48,13 +52,17 @@ import Testing
         let files = try PeerFiles()
         let (a, b) = try await pair(files)
         let connection = try await connectWithoutCertificate(to: b, files)
+
         var answered = 0
         for _ in 0..<10 {
             do throws(RPCStatus) {
                 let request = [UInt8](repeating: 0, count: 15_000)
                 _ = try await connection.channel.unary(PeerProtocol.joinPath, request, deadline: .now() + .seconds(30))
-            } catch { answered += error.message == "the member does not serve yet" ? 1 : 0 }
+            } catch {
+                if error.message == "the member does not serve yet" { answered += 1 }
+            }
         }
+
         #expect(answered == 4)
         for member in [a, b] { await member.network.stop() }
     }
@@ -64,6 +72,7 @@ import Testing
         let strangers = AnonymousConnections(AnonymousConnections.Limits(time: .milliseconds(10)))
         let server = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
         let channel = try await ClientBootstrap(group: group).connect(to: try #require(server.localAddress)).get()
+
         try await channel.eventLoop.submit { try strangers.watch(channel) }.get()
         #expect(try await eventually { !channel.isActive })
         try await server.close()

@@ -42,6 +42,7 @@ final class PeerFiles {
             request.notBefore -= 7200
             request.notAfter -= 7200
         }
+
         let issued = try (authority ?? self.authority).issue(request)
         try issued.write(certificateFile: path(name + ".pem"), keyFile: path(name + "-key.pem"))
         return issued.certificate
@@ -74,7 +75,8 @@ final class OpenSSL: Sendable {
 
     init(list arguments: [String]) throws {
         let directory = try TemporaryDirectory("openssl")
-        let (pipe, output) = (directory.path("in"), directory.path("out"))
+        let pipe = directory.path("in")
+        let output = directory.path("out")
         _ = mkfifo(pipe, 0o600)
         self.directory = directory
         input = open(pipe, O_RDWR | O_CLOEXEC)
@@ -91,6 +93,7 @@ final class OpenSSL: Sendable {
             "s_server", "-accept", "127.0.0.1:0", "-cert", files.path(name + ".pem"), "-key",
             files.path(name + "-key.pem"), "-alpn", "h2",
         ])
+
         var port: Int?
         let isListening = try await eventually {
             // An incomplete last line is ignored.
@@ -103,16 +106,19 @@ final class OpenSSL: Sendable {
     }
 }
 
+/// TLS between members: who is accepted, what both sides log, and how certificates are replaced.
 @Suite(.timeLimit(.minutes(5))) struct TLSTests {
     /// Checks that messages go both ways between two members.
     private func expectExchange(_ a: TestMember, _ b: TestMember) async throws {
         TestMember.introduce(a, b)
         #expect(
             try await eventually { a.isConnected(to: b) && b.isConnected(to: a) }, "\(a.log.lines()) \(b.log.lines())")
+
         for index in 1...200 {
             a.network.send([a.append(to: b, index)])
             b.network.send([b.append(to: a, index)])
         }
+
         #expect(try await eventually { a.received(from: b).count == 200 && b.received(from: a).count == 200 })
         #expect(a.received(from: b) == (1...200).map { b.append(to: a, $0) })
     }
@@ -129,7 +135,9 @@ final class OpenSSL: Sendable {
             let tls = files.tls("m\(id)") { $0.maximumVersion = version }
             members.append(try await TestMember(id, tls: tls))
         }
+
         try await expectExchange(members[0], members[1])
+
         let told = try await PeerNetwork.fetchMembers(
             from: [ServerURL(members[0].url)], tls: files.tls("m2"), timeout: .seconds(60), group: group)
         #expect(told.clusterID == 0xc1)
@@ -143,6 +151,7 @@ final class OpenSSL: Sendable {
         let member = try await TestMember(1, tls: files.tls("m1"))
         let other = try await TestMember(3, tls: files.tls("m3"))
         let impostor = try await TestMember(2, tls: files.tls("m3"))
+
         // The real member 2 is at another host.
         member.network.setMembers([
             (MemberID(2), ["https://m2.invalid:2380"]), (MemberID(3), [other.url]),
@@ -151,10 +160,12 @@ final class OpenSSL: Sendable {
         #expect(try await eventually { other.isConnected(to: member) })
         #expect(
             try await eventually { !member.log.lines("refused a peer", "the certificate is that of member 3").isEmpty })
+
         impostor.network.send([impostor.append(to: member, 1)])
         other.network.send([other.append(to: member, 1)])
         #expect(try await eventually { member.received(from: other).count == 1 })
         #expect(member.received(from: impostor).isEmpty)
+
         await stop(member, other, impostor)
     }
 
@@ -169,6 +180,7 @@ final class OpenSSL: Sendable {
             #expect(FileManager.default.fileExists(atPath: data + "/fixtures/peer/cert.pem"))
             members.append(try await TestMember(id, tls: tls))
         }
+
         try await expectExchange(members[0], members[1])
         await stop(members[0], members[1])
     }
@@ -187,6 +199,7 @@ final class OpenSSL: Sendable {
         try files.issue("foreign", by: try CertificateAuthority(commonName: "another CA"))
         try files.issue("elsewhere", hosts: ["10.9.8.7"])
         let a = try await TestMember(1, tls: files.tls("m1"))
+
         func show(_ name: String) -> [String] {
             ["-cert", files.path(name + ".pem"), "-key", files.path(name + "-key.pem")]
         }
@@ -199,8 +212,10 @@ final class OpenSSL: Sendable {
             case .oldProtocol: (["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"], "protocol version", "protocol")
             case .wrongAddress: (show("elsewhere"), "CONNECTED", "valid for 10.9.8.7, not 127.0.0.1")
             }
+
         let arguments = ["s_client", "-connect", "127.0.0.1:\(a.port)", "-CAfile", files.path("ca.pem"), "-alpn", "h2"]
         let command = try OpenSSL(list: arguments + more)
+
         #expect(try await eventually { command.text.contains(theirs) }, "\(command.text)")
         #expect(
             try await eventually {
@@ -221,12 +236,14 @@ final class OpenSSL: Sendable {
         try files.issue("foreign", by: try CertificateAuthority(commonName: "another CA"))
         let a = try await TestMember(1, tls: files.tls("m1"))
         let b = MemberID(2)
+
         for (name, reason) in [
             ("misnamed", "valid for elsewhere.test, not for 127.0.0.1"), ("expired", "certificate has expired"),
             ("foreign", "unable to get local issuer"),
         ] {
             let (server, port) = try await OpenSSL.server(files, name)
             a.network.setMembers([(b, ["https://127.0.0.1:\(port)"])])
+
             #expect(
                 try await eventually {
                     a.log.lines(
@@ -238,6 +255,7 @@ final class OpenSSL: Sendable {
                 }, "\(a.log.lines()) \(server.text)")
             #expect(a.network.statuses()[0].isConnected == false)
             #expect(a.network.statuses()[0].lastError?.contains(reason) == true)
+
             // The server must live until all checks are done, because its exit would cause a different error.
             withExtendedLifetime(server) {}
         }
@@ -251,12 +269,14 @@ final class OpenSSL: Sendable {
         tls.trustedCAFile = files.path("ca.pem")
         let a = try await TestMember(1, tls: tls)
         let b = try await TestMember(2, tls: files.tls("m2"))
+
         a.knows((b, b.url))
         #expect(
             try await eventually {
                 !a.log.lines("prober detected unhealthy status", "remote-peer-id=2", "certificate required").isEmpty
             },
             "\(a.log.lines())")
+
         #expect(try await eventually { a.status(b)?.failures ?? 0 >= 4 })
         #expect(a.log.lines("prober detected unhealthy status").count == 1, "\(a.log.lines())")
         #expect(b.log.lines("rejected connection on peer endpoint", "gave no certificate").count == 1)
@@ -269,8 +289,10 @@ final class OpenSSL: Sendable {
         try files.issue("m2")
         let a = try await TestMember(1)
         let b = try await TestMember(2, tls: files.tls("m2"))
+
         a.network.setMembers([(b.id, ["http://127.0.0.1:\(b.port)"])])
         b.network.setMembers([(a.id, ["https://127.0.0.1:\(a.port)"])])
+
         #expect(
             try await eventually { !b.log.lines("rejected connection on peer endpoint", "HTTP/2 without TLS").isEmpty },
             "\(b.log.lines())")
@@ -290,6 +312,7 @@ final class OpenSSL: Sendable {
         try files.issue("m1", cn: "etcd-peer", hosts: ["127.0.0.1", "one.test"])
         try files.issue("m2", cn: "etcd-peer", hosts: ["127.0.0.1", "two.test"])
         try files.issue("m3", cn: "somebody", hosts: ["127.0.0.1", "three.test"])
+
         let byName: (inout PeerTLS) -> Void = { $0.allowedCommonNames = ["other", "etcd-peer"] }
         let byHost: (inout PeerTLS) -> Void = { $0.allowedHostnames = ["one.test", "two.test"] }
         for (change, reason) in [
@@ -299,7 +322,9 @@ final class OpenSSL: Sendable {
             let a = try await TestMember(1, tls: files.tls("m1", change: change))
             let b = try await TestMember(2, tls: files.tls("m2", change: change))
             let c = try await TestMember(3, tls: files.tls("m3"))
+
             try await expectExchange(a, b)
+
             c.knows((a, a.url))
             #expect(
                 try await eventually { !a.log.lines("rejected connection on peer endpoint", reason).isEmpty },
@@ -308,6 +333,7 @@ final class OpenSSL: Sendable {
             #expect(
                 try await eventually { !c.log.lines("prober detected unhealthy status", reason).isEmpty },
                 "\(c.log.lines())")
+
             b.knows((c, c.url))
             #expect(
                 try await eventually { !b.log.lines("prober detected unhealthy status", reason).isEmpty },
@@ -323,6 +349,7 @@ final class OpenSSL: Sendable {
         try files.write(try files.authority.revocationList(of: [revoked]), "crl.pem")
         let a = try await TestMember(1, tls: files.tls("m1") { $0.revocationListFile = files.path("crl.pem") })
         let b = try await TestMember(2, tls: files.tls("m2"))
+
         b.knows((a, a.url))
         #expect(try await eventually { !a.log.lines("rejected connection on peer endpoint", "revoked").isEmpty })
         #expect(
@@ -347,6 +374,7 @@ final class OpenSSL: Sendable {
         try files.issue("m2", hosts: hosts)
         let a = try await TestMember(1, tls: files.tls("m1") { $0.skipsClientSANVerification = skips })
         let b = try await TestMember(2, tls: files.tls("m2"))
+
         b.knows((a, a.url))
         if isAccepted {
             #expect(try await eventually { b.isConnected(to: a) }, "\(a.log.lines())")
@@ -369,6 +397,7 @@ final class OpenSSL: Sendable {
             let address = try SocketAddress(ipAddress: same, port: 1)
             #expect(address.unmapped == address)
         }
+
         #expect(NameLookup.resolves(["*.invalid", "localhost"], to: "127.0.0.1"))
         #expect(!NameLookup.resolves([Self.unknownName], to: "127.0.0.1"))
     }
@@ -385,29 +414,35 @@ final class OpenSSL: Sendable {
         let proxy = try await Proxy.start(to: b.port)
         a.network.setMembers([(b.id, ["https://127.0.0.1:\(proxy.port)"])])
         #expect(try await eventually { a.isConnected(to: b) })
+
         // A member that keeps its files from the old authority.
         let old = try PeerFiles()
         for name in ["old.pem", "old-key.pem", "ca.pem"] {
             try old.write([UInt8](Data(contentsOf: URL(fileURLWithPath: files.path(name)))), name)
         }
+
         try files.replaceAuthority()
         try files.issue("m1")
         try files.issue("m2")
+
         // A check may fall between two of these writes, so a connection with the new files is the proof of the reload.
         try files.issue("m4")
         let fresh = try await TestMember(4, tls: files.tls("m4"))
         fresh.knows((b, b.url))
         #expect(try await eventually { fresh.isConnected(to: b) })
         await stop(fresh)
+
         proxy.cut()
         #expect(try await eventually { a.log.lines("peer became active").count == 2 }, "\(a.log.lines())")
         for member in [a, b] {
             #expect(try await eventually { !member.log.lines("peer certificates were reloaded").isEmpty })
         }
+
         let c = try await TestMember(3, tls: old.tls("old"))
         c.knows((b, b.url))
         #expect(try await eventually { c.status(b)?.lastError != nil })
         #expect(!c.isConnected(to: b))
+
         await stop(a, b, c)
         await proxy.stop()
     }
@@ -417,6 +452,7 @@ final class OpenSSL: Sendable {
         try files.issue("m1")
         var noCertificate = PeerTLS()
         noCertificate.trustedCAFile = files.path("ca.pem")
+
         let cases: [(PeerTLS?, String)] = [
             (nil, "needs --peer-cert-file"), (noCertificate, "needs --peer-cert-file"),
             (files.tls("missing"), "missing.pem"),
@@ -429,18 +465,20 @@ final class OpenSSL: Sendable {
             (files.tls("m1") { $0.trustedCAFile = nil }, "without a trusted CA file"),
             (files.tls("m1") { $0.cipherSuites = ["NO_SUCH_SUITE"] }, "NO_SUCH_SUITE"),
         ]
+
         for (tls, text) in cases {
             let configuration = PeerConfiguration(
                 clusterID: 1, memberID: MemberID(1), listenURLs: [try ServerURL("https://127.0.0.1:0")], tls: tls,
                 seed: 1,
                 encode: TestCodec.encode, decode: TestCodec.decode)
+
             let error = #expect(throws: PeerError.self) {
                 try PeerNetwork(
                     configuration: configuration, group: group, delegate: Recorder(name: ""),
                     logger: .init(label: "") { _ in LogLines() })
             }
-            #expect(
-                error?.code == .configuration && error?.message.contains(text) == true, "\(String(describing: error))")
+            #expect(error?.code == .configuration, "\(String(describing: error))")
+            #expect(error?.message.contains(text) == true, "\(String(describing: error))")
         }
     }
 }

@@ -15,7 +15,9 @@ let group = MultiThreadedEventLoopGroup.singleton
 
 /// `MartletTestSupport.eventually` for use in `#expect`, which reports the condition's source text.
 func eventually(_ condition: () -> Bool) async throws -> Bool {
-    do { try await MartletTestSupport.eventually("the condition holds", condition) } catch is TestFailure {
+    do {
+        try await MartletTestSupport.eventually("the condition holds", condition)
+    } catch is TestFailure {
         return false
     }
     return true
@@ -37,6 +39,7 @@ enum TestCodec {
         fields.commit = message.commit.rawValue
         fields.reject = message.reject
         fields.rejectHint = message.rejectHint.rawValue
+
         var record = RaftMessageRecord(
             fields: fields,
             entries: message.entries.map {
@@ -53,6 +56,7 @@ enum TestCodec {
     static let decode: @Sendable (UnsafeRawBufferPointer) throws -> Message = { bytes in
         let view = try RaftMessageView(decoding: bytes)
         guard let type = MessageType(rawValue: UInt8(truncatingIfNeeded: view.fields.type)) else { throw Unknown() }
+
         var message = Message(
             type: type, to: MemberID(view.fields.to), from: MemberID(view.fields.from), term: Term(view.fields.term),
             logTerm: Term(view.fields.logTerm), index: LogIndex(view.fields.index),
@@ -63,6 +67,7 @@ enum TestCodec {
             return Entry(
                 term: Term(entry.term), index: LogIndex(entry.index), kind: kind, payload: Bytes(copying: entry.data))
         }
+
         if type == .snapshot {
             let numbers = String(decoding: view.context, as: UTF8.self).split(separator: " ").compactMap { UInt64($0) }
             guard numbers.count == 2 else { throw Unknown() }
@@ -181,7 +186,7 @@ final class Recorder: PeerDelegate {
         switch method {
         case 1: reply(.success(Bytes(body.array.reversed())))
         case 2: reply(.failure(RPCStatus(.notFound, "etcdserver: requested lease not found")))
-        // This method never answers.
+        // This method never responds.
         default: break
         }
     }
@@ -202,6 +207,7 @@ final class TestMember: Sendable {
     ) async throws {
         self.id = MemberID(id)
         recorder = Recorder(name: "m\(id)")
+
         let scheme = tls?.certificateFile == nil ? "http" : "https"
         var configuration = PeerConfiguration(
             clusterID: cluster, memberID: MemberID(id), listenURLs: [try ServerURL("\(scheme)://127.0.0.1:\(port)")],
@@ -213,6 +219,7 @@ final class TestMember: Sendable {
         configuration.limits.probeTimeout = .seconds(60)
         configuration.limits.connectTimeout = .seconds(30)
         configure(&configuration)
+
         let log = log
         network = try PeerNetwork(
             configuration: configuration, group: group, delegate: recorder, logger: Logger(label: "test") { _ in log })

@@ -22,7 +22,9 @@ extension ReleasedDataTests {
     func oldImage() async throws {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: "0.6.0/grown", replacement: "m1-old", in: folder)
+
         for server in servers { try server.launch() }
+
         try await expectEnd(of: servers[0], saying: "is an old image")
         try await expectKeys(of: "0.6.0/grown", at: servers[1...])
         await discard(servers, folder)
@@ -32,7 +34,9 @@ extension ReleasedDataTests {
     func forcedImage() async throws {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: "0.6.0/grown", replacement: "m1-forced", in: folder)
+
         for server in servers { try server.launch() }
+
         try await expectSplit(at: servers[0])
         try await expectKeys(of: "0.6.0/grown", at: servers[1...])
         await discard(servers, folder)
@@ -44,7 +48,9 @@ extension ReleasedDataTests {
         var servers = try await markedMembers(of: "0.6.0/grown", in: folder)
         try await unpack("m4-restored.tar.gz", of: try ReleasedState("0.6.0/grown"), into: folder)
         servers.append(try server("m4", directory: folder.path("grown/m4"), peerPort: try FreePorts.next()))
+
         for server in servers { try server.launch() }
+
         try await expectSplit(at: servers[3])
         try await expectKeys(of: "0.6.0/grown", at: servers[..<3])
         await discard(servers, folder)
@@ -54,7 +60,9 @@ extension ReleasedDataTests {
     func beside() async throws {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: "0.6.0/beside", in: folder)
+
         for server in servers { try server.launch() }
+
         let flags = administrator(of: "beside/m2", in: folder)
         for server in servers[1...] {
             try await expectSplit(at: server, flags)
@@ -74,8 +82,10 @@ extension ReleasedDataTests {
                 name, directory: folder.path("swapped/" + name), peerPort: port, scheme: "https",
                 ["--initial-advertise-peer-urls", "https://127.0.0.1:\(port)"])
         }
+
         for server in servers { try server.launch() }
         for server in servers { try await server.waitUntilServing() }
+
         let flags = ["--endpoints", servers[0].endpoint] + administrator(of: "swapped/m1", in: folder)
         try await released.compareKeys(flags, atLeast: 1)
         try await eventually("the members have their plain URLs") {
@@ -90,8 +100,10 @@ extension ReleasedDataTests {
         let folder = try TestDirectory("released")
         let released = try ReleasedState("0.6.0/host-afresh")
         try await unpack("place.tar.gz", of: released, into: folder)
+
         let source = [folder.path("place"), "--identity", released.folder + "/martlet-recovery.key"]
         let server = try await restored(source, to: folder.path("data"))
+
         try await released.compareKeys(["--endpoints", server.endpoint], atLeast: 1)
         await discard([server], folder)
     }

@@ -19,6 +19,7 @@ extension ReleasedDataTests {
             try FileManager.default.removeItem(atPath: folder.path("\(kind)/\(replacement.prefix(2))"))
             try await unpack(replacement + ".tar.gz", of: released, into: folder)
         }
+
         let scheme = ["own-ca", "beside", "swapped"].contains(kind) ? "https" : "http"
         return try (1...count).map { number in
             let port = number * 10_000 + 2380
@@ -37,7 +38,8 @@ extension ReleasedDataTests {
 
     func expectEnd(of server: TestServer, saying reason: String) async throws {
         let status = try #require(await server.waitForEnd(within: .seconds(60)), "\(server.logTail)")
-        #expect(status != 0 && server.logText.contains(reason), "\(server.logTail)")
+        #expect(status != 0, "\(server.logTail)")
+        #expect(server.logText.contains(reason), "\(server.logTail)")
     }
 
     func discard(_ servers: [TestServer], _ folder: TestDirectory) async {
@@ -58,7 +60,9 @@ extension ReleasedDataTests {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: name, replacement: archive, in: folder)
         let marked = archive.hasPrefix("m1") ? servers[0] : servers[2]
+
         try marked.launch()
+
         try await expectEnd(of: marked, saying: reason)
         #expect(!marked.logText.contains("ready to serve client requests"))
         await discard(servers, folder)
@@ -69,9 +73,11 @@ extension ReleasedDataTests {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/own-ca", in: folder)
         let token = Shell.read(folder.path("own-ca/token-of-m2")).trimmingCharacters(in: .whitespacesAndNewlines)
+
         try servers[0].launch()
         try servers[1].launch(["--join", token])
         try await servers[1].waitUntilServing()
+
         let pki = folder.path("own-ca/m1/pki/")
         try await ReleasedState(release + "/own-ca").compareKeys([
             "--endpoints", servers[1].endpoint, "--cacert", pki + "ca.crt", "--cert", pki + "client.crt", "--key",
@@ -84,9 +90,11 @@ extension ReleasedDataTests {
     func emptied(_ release: String) async throws {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/pair", count: 2, replacement: "m2-emptied", in: folder)
+
         for server in servers { try server.launch() }
         try await wait(for: "accept-data-loss", in: servers[1])
         #expect(!servers.contains { $0.logText.contains("ready to serve client requests") })
+
         try await succeed([
             try Binaries.martlet() + "ctl", "member", "accept-data-loss", "--data-dir", folder.path("pair/m2"),
         ])
@@ -105,7 +113,9 @@ extension ReleasedDataTests {
     func founded(_ release: String) async throws {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/displaced", in: folder)
+
         for server in servers { try server.launch() }
+
         try await expectEnd(of: servers[0], saying: "has founded a cluster")
         try await expectKeys(of: release + "/displaced", at: servers[1...])
         await discard(servers, folder)
@@ -115,8 +125,10 @@ extension ReleasedDataTests {
     func forced(_ release: String) async throws {
         let folder = try TestDirectory("released")
         let servers = try await markedMembers(of: release + "/just-restored", in: folder)
+
         try servers[0].launch(["--force-new-cluster"])
         for server in servers[1...] { try server.launch() }
+
         try await expectKeys(of: release + "/just-restored", at: servers)
         let list = [try Binaries.martlet() + "ctl", "member", "list", "--endpoints", servers[0].endpoint]
         #expect(try await Shell.run(list).output.split(separator: "\n").count == 3)
@@ -131,8 +143,10 @@ extension ReleasedDataTests {
         let servers = try await markedMembers(of: release + "/backup-peers", in: folder)
         let place = folder.path("place")
         try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: false)
+
         for server in servers[1...] { try server.launch(["--backup-to", place]) }
         try await expectKeys(of: release + "/backup-peers", at: servers[1...])
+
         try await eventually("the leader withholds its backups") {
             servers.contains { $0.logText.contains("does not write unencrypted backups") }
         }

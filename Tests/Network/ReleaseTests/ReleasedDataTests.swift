@@ -64,6 +64,7 @@ import Testing
         let folder = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         let servers = try members(of: name, in: folder)
+
         for start in 1...2 {
             for server in servers { try server.launch() }
             for server in servers {
@@ -73,6 +74,7 @@ import Testing
             }
             for server in servers { await server.killHard() }
         }
+
         for server in servers { await server.discard() }
         folder.remove()
     }
@@ -84,6 +86,7 @@ import Testing
         try await unpack("data.tar.gz", of: released, into: folder)
         try FileManager.default.removeItem(atPath: folder.path("cluster/m3"))
         try await unpack("m3-before-recovery.tar.gz", of: released, into: folder)
+
         try await expectRecoveryOfLast(try members(of: "cluster", in: folder), to: released)
         folder.remove()
     }
@@ -96,6 +99,7 @@ import Testing
         let folder = try TestDirectory("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         try FileManager.default.removeItem(atPath: folder.path("pair/m2/member/wal"))
+
         try await expectRecoveryOfLast(try members(of: "pair", in: folder), to: released)
         folder.remove()
     }
@@ -103,6 +107,7 @@ import Testing
     private func expectRecoveryOfLast(_ servers: [TestServer], to released: ReleasedState) async throws {
         for server in servers { try server.launch() }
         try await wait(for: "recovered: this member votes again", in: try #require(servers.last))
+
         for server in servers {
             try await wait(for: "ready to serve client requests", in: server)
             try await released.compareContents(server)
@@ -127,6 +132,7 @@ import Testing
         let released = try ReleasedState(name)
         let folder = try TestDirectory("released")
         try await succeed(["sh", "-c", #"gzip -dcf "$0" >"$1""#, "\(released.folder)/\(file)", folder.path("snapshot")])
+
         let server = try await restored([folder.path("snapshot")], to: folder.path("data"))
         try await released.compareContents(server)
         await server.discard()
@@ -148,9 +154,11 @@ import Testing
         let identity = kind == "encrypted" ? ["--identity", released.folder + "/identity.txt"] : []
         let place = [folder.path("place")] + identity
         try await succeed([try Binaries.martlet() + "ctl", "backup", "verify"] + place)
+
         let newest = try await restored(place, to: folder.path("newest"))
         try await released.compareContents(newest)
         await newest.discard()
+
         // Revision 27 is one that the restore has left out. Authentication is off at revision 12.
         for revision in kind == "restored" ? [12, 27] : [12] {
             let earlier = try await restored(place + ["--to-revision", "\(revision)"], to: folder.path("\(revision)"))
@@ -175,6 +183,7 @@ import Testing
                 "m\(number)", directory: folder.path("own-ca/m\(number)"), peerPort: peerPort, scheme: "https",
                 ["--initial-advertise-peer-urls", "https://127.0.0.1:\(peerPort)"])
         }
+
         func flags(_ server: TestServer, _ identity: String) -> [String] {
             let path = folder.path("own-ca/" + identity)
             return [
@@ -183,13 +192,16 @@ import Testing
                 "--key", path + ".key",
             ]
         }
+
         for server in servers { try server.launch() }
         for server in servers { try await server.waitUntilServing() }
         for server in servers { try await released.compareKeys(flags(server, "m1/pki/client")) }
+
         let ann = [try Binaries.martlet() + "ctl", "--command-timeout=60s"] + flags(servers[0], "issued/ann")
         #expect(
             try await Shell.run(ann + ["get", "/registry/", "--prefix", "--keys-only"]).output.contains("/registry/"))
         #expect(try await Shell.run(ann + ["get", "/big"]).errors.contains("permission denied"))
+
         for server in servers { await server.discard() }
         folder.remove()
     }
@@ -202,6 +214,7 @@ import Testing
                 "--data-dir", directory, "--bump-revision", "0", "--name", "s", "--initial-cluster",
                 "s=http://127.0.0.1:\(port)", "--initial-advertise-peer-urls", "http://127.0.0.1:\(port)",
             ])
+
         let server = try server("s", directory: directory, peerPort: port)
         try server.launch()
         try await wait(for: "ready to serve client requests", in: server)

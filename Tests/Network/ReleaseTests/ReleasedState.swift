@@ -7,7 +7,7 @@ import MartletTransport
 import SwiftProtobuf
 import Testing
 
-/// One folder of `Data`, and the state that its release had.
+/// One directory of `Data`, and the state that its release had.
 struct ReleasedState: Sendable {
     let folder: String
     let hasUsers: Bool
@@ -32,11 +32,15 @@ struct ReleasedState: Sendable {
         let client = try client(of: server)
         let json = try await Shell.run(["gzip", "-dc", folder + "/expected.json.gz"]).output
         let expected = try Etcdserverpb_RangeResponse(jsonString: json)
+
         var everything = Etcdserverpb_RangeRequest()
-        (everything.key, everything.rangeEnd) = (Data([0]), Data([0]))
+        everything.key = Data([0])
+        everything.rangeEnd = Data([0])
         let found = try await client.range(everything)
+
         #expect(found.header.revision == expected.header.revision)
-        #expect(found.kvs.map(\.key) == expected.kvs.map(\.key) && expected.kvs.count > 5)
+        #expect(found.kvs.map(\.key) == expected.kvs.map(\.key))
+        #expect(expected.kvs.count > 5)
         for (one, other) in zip(found.kvs, expected.kvs) where one != other {
             Issue.record("\(String(decoding: one.key, as: UTF8.self)) differs")
         }
@@ -44,6 +48,7 @@ struct ReleasedState: Sendable {
         // The hash covers every record of the history since the compaction.
         let hash = try await client.hashKV()
         #expect([#"{"hash":\#(hash.hash),"compact_revision":\#(hash.compactRevision)}"#] == section("hash"))
+
         everything.revision = hash.compactRevision
         #expect(try await client.range(everything).kvs.allSatisfy { $0.modRevision <= hash.compactRevision })
         everything.revision -= 1
@@ -59,10 +64,13 @@ struct ReleasedState: Sendable {
         let command = ["get", "", "--from-key", "-w", "json", "--command-timeout=60s"]
         let found = try await Shell.run([try Binaries.martlet() + "ctl"] + flags + command)
         try #require(found.exitStatus == 0, "\(found.errors)")
+
         let json = try await Shell.run(["gzip", "-dc", folder + "/" + file]).output
         let expected = try Etcdserverpb_RangeResponse(jsonString: json).kvs
+        // The values are too large to be printed in a failure.
         let isEqual = try Etcdserverpb_RangeResponse(jsonString: found.output).kvs == expected
-        #expect(isEqual && expected.count >= count)
+        #expect(isEqual)
+        #expect(expected.count >= count)
     }
 
     /// Compares what only a data directory keeps.
@@ -75,6 +83,7 @@ struct ReleasedState: Sendable {
         // Members publish their client URLs again at each start.
         let expected = section("members").map { $0.split(separator: ", ").prefix(4).joined(separator: ", ") }
         #expect(members + [#""cluster_id":\#(list.header.clusterID)"#] == expected)
+
         let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms.filter { $0.alarm == .nospace }
         // The tools that wrote these lines differ in their spaces.
         let stored = section("alarms").map { $0.replacing("  ", with: " ") }
@@ -86,7 +95,8 @@ struct ReleasedState: Sendable {
         var lines: [String] = []
         for lease in try await client.leaseLeases().leases.map(\.id).sorted() {
             var request = Etcdserverpb_LeaseTimeToLiveRequest()
-            (request.id, request.keys) = (lease, true)
+            request.id = lease
+            request.keys = true
             let answer = try await client.leaseTimeToLive(request)
             let keys = answer.keys.map { "\"\($0.base64EncodedString())\"" }.sorted().joined(separator: ",")
             lines.append(#"\#(String(lease, radix: 16)) {"granted":\#(answer.grantedTtl),"keys":[\#(keys)]}"#)
@@ -98,8 +108,10 @@ struct ReleasedState: Sendable {
         let status = try await root.authStatus()
         #expect(status.enabled == hasUsers)
         guard hasUsers else { return }
+
         #expect(status.authRevision == 9)
         #expect(try await root.userList().users == ["ann", "robot", "root"])
+
         let ann = try server.client(user: "ann", password: "annpw")
         #expect(try await ann.list("/registry/").count > 0)
         #expect(await failure { _ = try await ann.get("/big") }?.code == .permissionDenied)

@@ -35,6 +35,7 @@ struct RollingUpgradeTests {
     func upgrade() async throws {
         for member in members { try member.launch() }
         for member in members { try await member.waitUntilServing() }
+
         let acknowledged = Acknowledged()
         for place in members.indices {
             // The member leads when it stops, so its successor may be of either version.
@@ -44,6 +45,7 @@ struct RollingUpgradeTests {
                 members[place].settings.command = [try Binaries.martlet()]
                 try await members[place].start()
             }
+
             for leader in [0, 2] {
                 try await whileWriting(through: Array(members.indices), acknowledged) { try await lead(leader) }
                 try await keepLeaseAndRest()
@@ -59,6 +61,7 @@ struct RollingUpgradeTests {
             #expect(try await client.hashKV(revision: revision).hash == clients[0].hashKV(revision: revision).hash)
             #expect(try await client.alarm(Etcdserverpb_AlarmRequest()).alarms == [])
         }
+
         for client in clients { await client.close() }
         for member in members { await member.discard() }
         folder.remove()
@@ -69,6 +72,7 @@ struct RollingUpgradeTests {
         for client in clients where try await client.status().header.memberID == status.leader {
             _ = try await client.moveLeader(to: status.header.memberID)
         }
+
         try await eventually("member \(place) leads") {
             try await clients[place].status().leader == status.header.memberID
         }
@@ -92,9 +96,11 @@ struct RollingUpgradeTests {
             }
         }
         defer { acknowledged.isStopping.store(false, ordering: .relaxed) }
+
         try await acknowledged.waitForMore()
         try await change()
         try await acknowledged.waitForMore()
+
         acknowledged.isStopping.store(true, ordering: .relaxed)
         for writer in writers { try await writer.value }
     }
@@ -105,9 +111,11 @@ struct RollingUpgradeTests {
         grant.ttl = 600
         var revoke = Etcdserverpb_LeaseRevokeRequest()
         revoke.id = try await clients[1].leaseGrant(grant).id
+
         var question = Etcdserverpb_LeaseTimeToLiveRequest()
         question.id = revoke.id
         for client in clients { #expect(try await client.leaseTimeToLive(question).grantedTtl == 600) }
+
         let term = try await clients[1].leaseRevoke(revoke).header.raftTerm
         try await Task.sleep(for: .seconds(8))
         for client in clients { #expect(try await client.get("any").header.raftTerm == term) }
@@ -117,15 +125,20 @@ struct RollingUpgradeTests {
     private func join(_ program: String, beside leader: Int) async throws {
         var settings = try ServerProcess.Settings(command: [program], folder: folder.path("learner"), name: "learner")
         settings.initialCluster = members[0].settings.initialCluster + "," + settings.clusterEntry
-        (settings.isJoining, settings.flags) = (true, Self.flags)
+        settings.isJoining = true
+        settings.flags = Self.flags
+
         var add = Etcdserverpb_MemberAddRequest()
-        (add.peerUrls, add.isLearner) = ([settings.peerURL], true)
+        add.peerUrls = [settings.peerURL]
+        add.isLearner = true
         let id = try await clients[leader].memberAdd(add).member.id
         let revision = try await clients[leader].put("joined", "")
+
         let learner = ServerProcess(settings)
         try learner.launch()
         let client = learner.client(timeout: .seconds(5))
         try await eventually("the learner has caught up") { (try? await client.status())?.header.revision == revision }
+
         await client.close()
         _ = try await clients[leader].memberRemove(id: id)
         await learner.discard()

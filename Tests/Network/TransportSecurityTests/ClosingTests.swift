@@ -3,17 +3,21 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+/// Orderly and abrupt ends of a TLS connection, and its timeouts.
 @Suite struct ClosingTests {
     @Test(arguments: TLSVersion.allCases) func closeNotifyIsNoError(version: TLSVersion) throws {
         let pair = try TransferTests.connected(version: version)
+
         pair.client.channel.writeAndFlush(ByteBuffer(string: "last words"), promise: nil)
         try pair.client.channel.close().wait()
         #expect(!pair.client.isOpen)
+
         try pair.server.receive(pair.client.takeOutput())
         #expect(String(buffer: pair.server.recorder.bytes) == "last words")
         #expect(pair.server.recorder.errors == [])
-        #expect(pair.server.recorder.isInactive && !pair.server.isOpen)
-        // The server has answered with its own close_notify. This is an alert record, which TLS 1.3 encrypts.
+        #expect(pair.server.recorder.isInactive)
+        #expect(!pair.server.isOpen)
+        // The server has responded with its own close_notify. This is an alert record, which TLS 1.3 encrypts.
         #expect(try pair.server.takeOutput().readableBytes > 0)
     }
 
@@ -23,7 +27,9 @@ import Testing
         pair.server.channel.write(ByteBuffer(string: "never flushed"), promise: promise)
         pair.client.channel.writeAndFlush(ByteBuffer(string: "half"), promise: nil)
         try pair.server.receive(pair.client.takeOutput())
+
         pair.server.channel.pipeline.fireChannelInactive()
+
         #expect(String(buffer: pair.server.recorder.bytes) == "half")
         #expect(pair.server.recorder.errors.map(\.code) == [.truncated])
         #expect(pair.server.recorder.errors.first?.isRoutine == true)
@@ -33,8 +39,10 @@ import Testing
 
     @Test func endOfStreamWithoutCloseNotify() throws {
         let pair = try TransferTests.connected(halfClosure: true)
+
         pair.server.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         pair.server.channel.embeddedEventLoop.run()
+
         #expect(pair.server.recorder.errors.map(\.code) == [.truncated])
         #expect(!pair.server.recorder.inputClosed)
         #expect(!pair.server.isOpen)
@@ -44,13 +52,16 @@ import Testing
         let pair = try TransferTests.connected(version: version, halfClosure: true)
         pair.client.channel.write(ByteBuffer(string: "question"), promise: nil)
         pair.client.channel.close(mode: .output, promise: nil)
+
         let late = pair.client.channel.eventLoop.makePromise(of: Void.self)
         pair.client.channel.writeAndFlush(ByteBuffer(string: "too late"), promise: late)
         #expect(throws: ChannelError.self) { try late.futureResult.wait() }
+
         try pair.server.receive(pair.client.takeOutput())
         #expect(String(buffer: pair.server.recorder.bytes) == "question")
         #expect(pair.server.recorder.inputClosed)
         #expect(pair.server.isOpen)
+
         pair.server.channel.writeAndFlush(ByteBuffer(string: "answer"), promise: nil)
         let answer = try pair.server.takeOutput()
         #expect(answer.readableBytes > 0)
@@ -63,9 +74,11 @@ import Testing
         let pair = try Pair(files.serverConfiguration(), files.clientConfiguration())
         let promise = pair.client.channel.eventLoop.makePromise(of: Void.self)
         pair.client.channel.writeAndFlush(ByteBuffer(string: "x"), promise: promise)
+
         try pair.client.channel.close().wait()
         #expect(throws: ChannelError.self) { try promise.futureResult.wait() }
         #expect(pair.client.recorder.errors == [])
+
         pair.server.channel.pipeline.fireChannelInactive()
         #expect(pair.server.recorder.errors.map(\.code) == [.closedDuringHandshake])
     }
@@ -75,8 +88,10 @@ import Testing
         let pair = try Pair(files.serverConfiguration(), files.clientConfiguration())
         let side = isServer ? pair.server : pair.client
         let loop = side.channel.embeddedEventLoop
+
         loop.advanceTime(by: .milliseconds(9_999))
         #expect(side.isOpen)
+
         loop.advanceTime(by: .milliseconds(1))
         #expect(side.recorder.errors.map(\.code) == [.handshakeTimeout])
         #expect(side.recorder.errors.first?.message == "no handshake within 10.0 s")
@@ -108,16 +123,19 @@ import Testing
         clog.isOn = true
         let write = pair.client.channel.eventLoop.makePromise(of: Void.self)
         pair.client.channel.writeAndFlush(ByteBuffer(string: "stuck"), promise: write)
+
         var closed = 0
         for _ in 0..<2 { pair.client.channel.close().assumeIsolated().whenSuccess { closed += 1 } }
         let loop = pair.client.channel.embeddedEventLoop
         loop.advanceTime(by: .milliseconds(4_999))
         #expect(pair.client.isOpen)
         #expect(closed == 0)
+
         loop.advanceTime(by: .milliseconds(1))
         #expect(!pair.client.isOpen)
         #expect(closed == 2)
         #expect(clog.promises.count == 2)
+
         for promise in clog.promises { promise?.fail(ChannelError.ioOnClosedChannel) }
         #expect(throws: ChannelError.self) { try write.futureResult.wait() }
     }
@@ -127,6 +145,7 @@ import Testing
         let pair = try Pair(files.serverConfiguration(), files.clientConfiguration())
         let promise = pair.client.channel.eventLoop.makePromise(of: Void.self)
         pair.client.channel.write(ByteBuffer(string: "x"), promise: promise)
+
         pair.client.finish()
         #expect(throws: (any Error).self) { try promise.futureResult.wait() }
     }

@@ -2,6 +2,7 @@ import Foundation
 import MartletTransportSecurity
 import Testing
 
+/// TLS settings that are accepted, and the errors for those that are not.
 @Suite struct ConfigurationTests {
     static func error(_ configuration: TLSConfiguration) -> TLSError? {
         do {
@@ -17,15 +18,19 @@ import Testing
         var server = files.serverConfiguration()
         server.cipherSuites = ["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_AES_128_GCM_SHA256"]
         #expect(Self.error(server) == nil)
+
         server.cipherSuites = ["TLS_NO_SUCH", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "ECDHE-RSA-AES128-GCM-SHA256"]
         let unknown = try #require(Self.error(server))
         #expect(unknown.code == .configuration)
         #expect(unknown.message.contains("\"TLS_NO_SUCH\", \"ECDHE-RSA-AES128-GCM-SHA256\""))
+
         server.cipherSuites = ["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"]
         server.minimumVersion = .tls13
         #expect(Self.error(server)?.message == "cipher suites cannot be configured when only TLS1.3 is enabled")
+
         server.cipherSuites = []
         #expect(Self.error(server) == nil)
+
         server.maximumVersion = .tls12
         #expect(Self.error(server)?.message == "min version (TLS1.3) is greater than max version (TLS1.2)")
     }
@@ -46,6 +51,7 @@ import Testing
         server.cipherSuites = [goName]
         var client = files.clientConfiguration()
         client.cipherSuites = ["TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", goName]
+
         let pair = try PeerVerificationTests.run(server, client)
         #expect(pair.client.recorder.handshakes.first?.cipher == used)
         PeerVerificationTests.expectAccepted(pair)
@@ -57,6 +63,7 @@ import Testing
         server.cipherSuites = ["TLS_AES_256_GCM_SHA384"]
         let pair = try PeerVerificationTests.run(server, files.clientConfiguration())
         #expect(pair.client.recorder.handshakes.first?.cipher == "TLS_AES_256_GCM_SHA384")
+
         var old = files.clientConfiguration()
         old.maximumVersion = .tls12
         #expect(try PeerVerificationTests.run(server, old).server.recorder.errors.map(\.code) == [.handshake])
@@ -69,14 +76,17 @@ import Testing
         #expect(Self.error(server)?.message.contains("KeyFile and CertFile must both be present") == true)
         server.certificateFile = nil
         #expect(Self.error(server)?.code == .configuration)
+
         server = files.serverConfiguration()
         server.verification = .requireClientCertificate
         #expect(Self.error(server)?.code == .configuration)
+
         server = files.serverConfiguration(mutual: true)
         #expect(server.verification == .requireClientCertificate)
         server.allowedHostnames = ["a"]
         server.allowedCommonNames = ["b"]
         #expect(Self.error(server)?.message.contains("mutually exclusive") == true)
+
         server = files.serverConfiguration()
         server.applicationProtocols = [""]
         #expect(Self.error(server)?.code == .configuration)
@@ -97,7 +107,9 @@ import Testing
         server.keyFile = files.path("other-key.pem")
         let mismatch = try #require(Self.error(server))
         #expect(mismatch.code == .key)
-        #expect(mismatch.message.contains("other-key.pem") && mismatch.message.contains("server.pem"))
+        #expect(mismatch.message.contains("other-key.pem"))
+        #expect(mismatch.message.contains("server.pem"))
+
         server.keyFile = files.path("garbage.pem")
         #expect(Self.error(server)?.code == .key)
 

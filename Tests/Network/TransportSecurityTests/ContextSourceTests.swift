@@ -26,6 +26,7 @@ import Testing
         let server = try control.source(files.serverConfiguration())
         let client = try TLSContextSource(files.clientConfiguration())
         let old = files.server.certificate.serialNumber
+
         let first = try Pair(server: server, client: client)
         try first.exchange()
         #expect(first.client.recorder.handshakes.first?.peer?.serialNumber == old)
@@ -82,6 +83,7 @@ import Testing
             try pair.exchange()
             return pair
         }
+
         // The file has the new certificate, but still the old key.
         let new = try files.authority.issue(Certificates.serverRequest())
         try files.write(new.certificatePEM, "server.pem")
@@ -91,11 +93,14 @@ import Testing
         #expect(server.lastError?.code == .key)
         #expect(server.failures == 3)
         #expect(control.events.withLockedValue { $0.count } == 1, "the same error is told once")
+
         try FileManager.default.removeItem(atPath: files.path("ca.pem"))
         #expect(server.reload()?.message.contains("server-key.pem") == true)
+
         try files.write(new.keyPEM, "server-key.pem")
         #expect(server.reload()?.code == .file)
         #expect(try connect().client.recorder.handshakes.first?.peer?.serialNumber == old.serialNumber)
+
         try files.write(files.authority.certificatePEM, "ca.pem")
         let serial = try connect().client.recorder.handshakes.first?.peer?.serialNumber
         #expect(serial == new.certificate.serialNumber)
@@ -107,6 +112,7 @@ import Testing
     @Test func authorityIsRotated() throws {
         let files = try Certificates()
         let server = try TLSContextSource(files.serverConfiguration(mutual: true))
+
         let successor = try CertificateAuthority(commonName: "second CA")
         let bob = try successor.issue(CertificateRequest(commonName: "bob", validitySeconds: 3600))
         try files.write(bob, as: "bob")
@@ -122,10 +128,13 @@ import Testing
                 return pair.server.recorder.handshakes.first?.peer?.commonName
             }
         }
+
         #expect(try names() == ["alice", nil])
+
         try files.write(files.authority.certificatePEM + successor.certificatePEM, "ca.pem")
         #expect(server.reload() == nil)
         #expect(try names() == ["alice", "bob"])
+
         try files.write(successor.certificatePEM, "ca.pem")
         #expect(server.reload() == nil)
         #expect(try names() == [nil, "bob"])
@@ -139,9 +148,11 @@ import Testing
         configuration.revocationListFile = files.path("crl.pem")
         let server = try control.source(configuration)
         let client = try TLSContextSource(files.clientConfiguration(mutual: true))
+
         let before = try Pair(server: server, client: client)
         try before.exchange()
         #expect(before.server.recorder.errors == [])
+
         try files.write(files.authority.revocationList(of: [files.client.certificate]), "crl.pem")
         control.pass(.seconds(1))
         let after = try Pair(server: server, client: client)
@@ -161,10 +172,12 @@ import Testing
                 certificateFile: files.path(name + "/cert.pem"), keyFile: files.path(name + "/key.pem"))
         }
         try manager.createSymbolicLink(atPath: files.path("data"), withDestinationPath: "one")
+
         let control = Control()
         let server = try control.source(
             .server(certificateFile: files.path("data/cert.pem"), keyFile: files.path("data/key.pem")))
         let first = server.current().certificate
+
         try manager.createSymbolicLink(atPath: files.path("data2"), withDestinationPath: "two")
         #expect(rename(files.path("data2"), files.path("data")) == 0)
         control.pass(.seconds(1))
@@ -175,6 +188,7 @@ import Testing
     @Test func manyThreadsAtOnce() async throws {
         let files = try Certificates()
         let server = try TLSContextSource(files.serverConfiguration(), checkInterval: .nanoseconds(0))
+
         await withTaskGroup(of: Void.self) { group in
             for index in 0..<8 {
                 group.addTask {
@@ -185,6 +199,7 @@ import Testing
                 }
             }
         }
+
         #expect(server.reloads == 50)
         #expect(server.lastError == nil)
     }

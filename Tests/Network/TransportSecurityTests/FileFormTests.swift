@@ -23,14 +23,17 @@ import Testing
             let result = try await Shell.run(["sh", "-c", "cd \(files.directory) && \(command)"])
             try #require(result.exitStatus == 0, "\(command): \(result.errors)")
         }
+
         func client(with name: String) -> TLSConfiguration {
             .client(
                 trustedCAFile: files.path("ca.pem"), certificateFile: files.path(isKey ? "server.pem" : name),
                 keyFile: files.path(isKey ? name : "server-key.pem"))
         }
+
         try await run("openssl \(command) -out other")
         let message = try #require(throws: TLSError.self) { try TLSContext(client(with: "other")) }.message
         try #require(message.contains(form), "\(message)")
+
         try await run(message.split(separator: "`")[1] + (command.contains("pass:") ? " -passin pass:word" : ""))
         _ = try TLSContext(client(with: isKey ? "key.pem" : "cert.pem"))
     }
@@ -42,7 +45,9 @@ import Testing
             #expect(throws: TLSError.self) { try TLSContext(.server(certificateFile: certificate, keyFile: key)) }?
                 .message ?? ""
         }
-        let (certificate, key) = (files.path("server.pem"), files.path("server-key.pem"))
+        let certificate = files.path("server.pem")
+        let key = files.path("server-key.pem")
+
         #expect(refusal(key, key).hasSuffix("contains a key, but no certificate"))
         #expect(refusal(certificate, certificate).hasSuffix("contains a certificate, but no private key"))
         #expect(refusal(certificate, Shell.read(key)) == "a setting has the contents of a file instead of its name")

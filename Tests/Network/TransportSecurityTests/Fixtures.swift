@@ -35,6 +35,7 @@ final class Certificates {
         var request = CertificateRequest(commonName: "alice", hosts: ["client.test"], validitySeconds: 3600)
         request.isForServers = false
         client = try authority.issue(request)
+
         try server.write(certificateFile: path("server.pem"), keyFile: path("server-key.pem"))
         try client.write(certificateFile: path("client.pem"), keyFile: path("client-key.pem"))
         try write(authority.certificatePEM, "ca.pem")
@@ -182,6 +183,7 @@ final class Pair {
                 }
             }
         }
+
         for (side, other) in [(client, server), (server, client)] where !side.isOpen && other.isOpen {
             _ = try? other.channel.close().wait()
             other.channel.embeddedEventLoop.run()

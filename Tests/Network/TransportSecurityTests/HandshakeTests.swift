@@ -3,6 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+/// A client and a server complete a handshake, however the bytes are split.
 @Suite struct HandshakeTests {
     @Test(arguments: TLSVersion.allCases, [1, 7, 100_000])
     func bothSidesAgree(version: TLSVersion, piece: Int) throws {
@@ -10,10 +11,12 @@ import Testing
         var server = files.serverConfiguration()
         server.minimumVersion = version
         server.maximumVersion = version
+
         let pair = try Pair(server, files.clientConfiguration())
         try pair.exchange(piece: piece)
         #expect(pair.server.recorder.errors == [])
         #expect(pair.client.recorder.errors == [])
+
         let seen = try #require(pair.client.recorder.handshakes.first)
         #expect(seen.version == version)
         #expect(seen.negotiatedProtocol == "h2")
@@ -29,6 +32,7 @@ import Testing
             let promise = from.channel.eventLoop.makePromise(of: Void.self)
             from.channel.write(ByteBuffer(string: text), promise: promise)
             #expect(try from.takeOutput().readableBytes == 0)
+
             from.channel.flush()
             try promise.futureResult.wait()
             try pair.exchange(piece: piece)

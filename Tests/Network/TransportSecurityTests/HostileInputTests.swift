@@ -17,10 +17,12 @@ import Testing
         ], [1, 4, 5, 1000])
     func plainHTTP(request: String, piece: Int) throws {
         let side = try Self.server()
+
         var bytes = ByteBuffer(string: request)
         while let part = bytes.readSlice(length: min(piece, bytes.readableBytes)), part.readableBytes > 0 {
             try side.receive(part)
         }
+
         let answer = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
         #expect(String(buffer: try side.takeOutput()) == answer)
         #expect(side.recorder.errors == [TLSError(.plaintext, "client sent an HTTP request to an HTTPS server")])
@@ -35,6 +37,7 @@ import Testing
         ] {
             let side = try Self.server()
             try side.receive(ByteBuffer(string: text))
+
             #expect(side.recorder.errors.map(\.code) == [.plaintext])
             #expect(side.recorder.errors.first?.message.contains(part) == true)
             // A client that sends plain text learns from the alert that the port uses TLS.
@@ -48,10 +51,12 @@ import Testing
         let side = try Self.server()
         try side.receive(ByteBuffer(string: "GE"))
         #expect(side.isOpen)
+
         side.channel.embeddedEventLoop.advanceTime(by: .seconds(10))
         #expect(side.recorder.errors.map(\.code) == [.plaintext])
         #expect(!side.isOpen)
         side.finish()
+
         let other = try Self.server()
         try other.receive(ByteBuffer(string: "GE"))
         other.channel.pipeline.fireChannelInactive()
@@ -64,6 +69,7 @@ import Testing
             let files = try Certificates()
             let side = try Side(TLSHandler(source: TLSContextSource(files.clientConfiguration())))
             try side.receive(ByteBuffer(string: text))
+
             #expect(side.recorder.errors.map(\.code) == [.plaintext])
             #expect(side.recorder.errors.first?.message.contains(part) == true)
             #expect(!side.isOpen)
@@ -83,8 +89,10 @@ import Testing
             let pair = try TransferTests.connected(version: version)
             pair.client.channel.writeAndFlush(ByteBuffer(string: "once"), promise: nil)
             let record = try pair.client.takeOutput()
+
             try pair.server.receive(record)
             try pair.server.receive(record)
+
             #expect(String(buffer: pair.server.recorder.bytes) == "once")
             #expect(pair.server.recorder.errors.map(\.code) == [.record])
             #expect(!pair.server.isOpen)
@@ -100,9 +108,11 @@ import Testing
         let version = TLSVersion.allCases[Int(seed % 2)]
         let pair = try Pair(
             server: seed % 3 == 0 ? files.mutualServer : files.server, client: files.clients[version] ?? files.client)
+
         let sent = [TransferTests.numbers(40_000, seed: seed), TransferTests.numbers(30_000, seed: seed + 1)]
         pair.client.channel.writeAndFlush(ByteBuffer(bytes: sent[0]), promise: nil)
         pair.server.channel.writeAndFlush(ByteBuffer(bytes: sent[1]), promise: nil)
+
         // Some seeds damage the handshake, and others the records after it.
         var untouched = Int.random(in: 0...(seed % 2 == 0 ? 3000 : 60_000), using: &generator)
         for _ in 0..<200 {
@@ -118,6 +128,7 @@ import Testing
             }
             if !moved { break }
         }
+
         for (side, expected) in [(pair.server, sent[0]), (pair.client, sent[1])] {
             side.channel.embeddedEventLoop.advanceTime(by: .seconds(20))
             let got = side.recorder.bytes
@@ -150,6 +161,7 @@ import Testing
     @Test(arguments: 0..<40 as Range<UInt64>) func noise(seed: UInt64) throws {
         var generator = SeededNumbers(seed: seed)
         let side = try Side(TLSHandler(source: FuzzFiles.shared.server))
+
         var accepted = 0
         for _ in 0..<400 where side.isOpen {
             var bytes = (0..<1000).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
@@ -157,6 +169,7 @@ import Testing
             accepted += bytes.count
             try side.receive(ByteBuffer(bytes: bytes))
         }
+
         #expect(!side.isOpen)
         #expect(side.recorder.errors.count == 1)
         #expect(accepted <= 20_000)
@@ -180,6 +193,7 @@ struct FuzzFiles: Sendable {
                 configuration.maximumVersion = version
                 clients[version] = try TLSContextSource(configuration, checkInterval: .hours(10))
             }
+
             return FuzzFiles(
                 server: try TLSContextSource(files.serverConfiguration(), checkInterval: .hours(10)),
                 mutualServer: try TLSContextSource(

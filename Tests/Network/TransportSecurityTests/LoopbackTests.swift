@@ -109,6 +109,7 @@ struct EchoClient {
     }
 }
 
+/// TLS on real sockets.
 @Suite(.timeLimit(.minutes(5))) struct LoopbackTests {
     @Test(arguments: TLSVersion.allCases) func sixteenMebibytesThereAndBack(version: TLSVersion) async throws {
         let files = try Certificates()
@@ -120,6 +121,7 @@ struct EchoClient {
             port: server.port, TLSContextSource(files.clientConfiguration(mutual: true)),
             wanted: bytes.readableBytes)
         #expect(try await client.handshake.get().version == version)
+
         var rest = bytes
         var generator = SeededNumbers(seed: 8)
         while rest.readableBytes > 0 {
@@ -127,7 +129,9 @@ struct EchoClient {
             if let part = rest.readSlice(length: count) { client.channel.write(part, promise: nil) }
         }
         client.channel.flush()
+
         #expect(try await client.all.get() == bytes)
+
         try await client.channel.close().get()
         #expect(await server.nextOutcome() == nil)
         try await server.channel.close().get()
@@ -139,11 +143,14 @@ struct EchoClient {
         let source = try TLSContextSource(files.serverConfiguration(), checkInterval: .nanoseconds(0))
         let server = try await EchoServer(source)
         let clients = try TLSContextSource(files.clientConfiguration())
+
         let first = try await EchoClient(port: server.port, clients, wanted: 3)
         #expect(try await first.handshake.get().peer?.serialNumber == old)
+
         let new = try files.replaceServer().certificate.serialNumber
         let second = try await EchoClient(port: server.port, clients, wanted: 3)
         #expect(try await second.handshake.get().peer?.serialNumber == new)
+
         for client in [first, second] {
             try await client.channel.writeAndFlush(ByteBuffer(string: "abc")).get()
             #expect(try await client.all.get() == ByteBuffer(string: "abc"))
@@ -157,6 +164,7 @@ struct EchoClient {
         let server = try await EchoServer(TLSContextSource(files.serverConfiguration()))
         let client = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup)
             .connect(host: "127.0.0.1", port: server.port).get()
+
         try await client.close().get()
         #expect(await server.nextOutcome()?.code == .closedDuringHandshake)
         try await server.channel.close().get()
@@ -167,8 +175,10 @@ struct EchoClient {
         var limits = TLSLimits()
         limits.handshakeTimeoutMilliseconds = 50
         let server = try await EchoServer(TLSContextSource(files.serverConfiguration()), limits: limits)
+
         let client = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup)
             .connect(host: "127.0.0.1", port: server.port).get()
+
         #expect(await server.nextOutcome()?.code == .handshakeTimeout)
         try await client.closeFuture.get()
         try await server.channel.close().get()

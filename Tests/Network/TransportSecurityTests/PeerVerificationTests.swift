@@ -30,7 +30,8 @@ import Testing
         #expect(pair.server.recorder.bytes.readableBytes == 0)
         #expect(pair.server.recorder.handshakes == [])
         #expect(pair.client.recorder.errors.map(\.code) == [.alert])
-        #expect(!pair.server.isOpen && !pair.client.isOpen)
+        #expect(!pair.server.isOpen)
+        #expect(!pair.client.isOpen)
     }
 
     static func expectClientRefuses(_ pair: Pair, _ text: String) {
@@ -40,7 +41,8 @@ import Testing
         #expect(pair.client.recorder.handshakes == [])
         #expect(pair.server.recorder.errors.map(\.code) == [.alert])
         #expect(pair.server.recorder.bytes.readableBytes == 0)
-        #expect(!pair.server.isOpen && !pair.client.isOpen)
+        #expect(!pair.server.isOpen)
+        #expect(!pair.client.isOpen)
     }
 
     static func mutual(_ files: Certificates, _ version: TLSVersion) -> (TLSConfiguration, TLSConfiguration) {
@@ -53,8 +55,10 @@ import Testing
         let started = Int64(time(nil))
         let files = try Certificates()
         let (server, client) = Self.mutual(files, version)
+
         let pair = try Self.run(server, client)
         Self.expectAccepted(pair)
+
         let peer = try #require(pair.server.recorder.handshakes.first?.peer)
         #expect(peer.commonName == "alice")
         #expect(peer.dnsNames == ["client.test"])
@@ -74,6 +78,7 @@ import Testing
         let stranger = try CertificateAuthority(commonName: "test CA")
         try files.write(
             stranger.issue(CertificateRequest(commonName: "mallory", validitySeconds: 3600)), as: "client")
+
         let (server, client) = Self.mutual(files, version)
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "mallory")
     }
@@ -83,6 +88,7 @@ import Testing
         var request = CertificateRequest(commonName: "late", validitySeconds: 3600)
         request.notAfter = request.notBefore + 10
         try files.write(files.authority.issue(request), as: "client")
+
         let (server, client) = Self.mutual(files, version)
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "expired")
     }
@@ -92,6 +98,7 @@ import Testing
         var request = CertificateRequest(commonName: "only server", validitySeconds: 3600)
         request.isForClients = false
         try files.write(files.authority.issue(request), as: "client")
+
         let (server, client) = Self.mutual(files, .tls13)
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "purpose")
     }
@@ -112,6 +119,7 @@ import Testing
         let list = try files.authority.revocationList(of: [files.client.certificate])
         let base64 = String(decoding: list, as: UTF8.self).split(separator: "\n").filter { !$0.hasPrefix("-") }
         try files.write(Array(try #require(Data(base64Encoded: base64.joined()))), "crl.der")
+
         var (server, client) = Self.mutual(files, .tls13)
         server.revocationListFile = files.path("crl.der")
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "revoked")
@@ -126,11 +134,14 @@ import Testing
         var (server, client) = Self.mutual(files, .tls13)
         server.allowedCommonNames = ["bob", "alice"]
         Self.expectAccepted(try Self.run(server, client))
+
         server.allowedCommonNames = ["bob"]
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "alice")
+
         server.allowedCommonNames = []
         server.allowedHostnames = ["other.test", "CLIENT.test"]
         Self.expectAccepted(try Self.run(server, client))
+
         // The common name does not count as a host name.
         server.allowedHostnames = ["alice"]
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "allowed host names")
@@ -148,9 +159,11 @@ import Testing
         var server = files.serverConfiguration()
         server.maximumVersion = version
         let client = files.clientConfiguration()
+
         for host in ["localhost", "LocalHost", "localhost.", "a.wild.test", "127.0.0.1", "::1", "[::1]"] {
             Self.expectAccepted(try Self.run(server, client, host: host))
         }
+
         let refused = ["server", "example.test", "wild.test", "a.b.wild.test", "127.0.0.2", "::2", "localhost.test"]
         for host in refused {
             Self.expectClientRefuses(try Self.run(server, client, host: host), "not for \(host)")
@@ -179,6 +192,7 @@ import Testing
         let files = try Certificates()
         var client = files.clientConfiguration()
         client.serverName = nil
+
         let pair = try Pair(files.serverConfiguration(), client)
         #expect(pair.client.recorder.errors.map(\.code) == [.configuration])
         #expect(!pair.client.isOpen)
@@ -188,17 +202,22 @@ import Testing
         let files = try Certificates()
         var server = files.serverConfiguration()
         var client = files.clientConfiguration()
+
         server.minimumVersion = .tls13
         client.maximumVersion = .tls12
         Self.expectServerRefuses(try Self.run(server, client), .handshake, "protocol")
+
         server.minimumVersion = .tls12
         server.applicationProtocols = ["h2"]
         client.applicationProtocols = ["spdy/3"]
         Self.expectServerRefuses(try Self.run(server, client), .handshake, "application protocol")
+
         client.applicationProtocols = ["http/1.1", "h2"]
         #expect(try Self.run(server, client).client.recorder.handshakes.first?.negotiatedProtocol == "h2")
+
         client.applicationProtocols = []
         #expect(try Self.run(server, client).server.recorder.handshakes.map(\.negotiatedProtocol) == [nil])
+
         server.cipherSuites = ["TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"]
         client.cipherSuites = ["TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"]
         Self.expectServerRefuses(try Self.run(server, client), .handshake, "no shared cipher")

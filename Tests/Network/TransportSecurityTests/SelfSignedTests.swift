@@ -2,6 +2,7 @@ import Foundation
 import MartletTransportSecurity
 import Testing
 
+/// The certificates that a server generates for itself.
 @Suite struct SelfSignedTests {
     static func mode(_ path: String) throws -> Int {
         let value = try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions]
@@ -11,10 +12,12 @@ import Testing
     @Test func filesAreMadeOnceAndKept() throws {
         let files = try Certificates()
         let directory = files.path("fixtures")
+
         let started = Int64(time(nil))
         let made = try SelfSigned.ensure(
             directory: directory, hosts: ["localhost", "10.1.2.3", "fd00::1"], validityYears: 2)
         let ended = Int64(time(nil))
+
         #expect(try Self.mode(directory) == 0o700)
         #expect(try Self.mode(made.keyFile) == 0o600)
         let source = try TLSContextSource(.server(certificateFile: made.certificateFile, keyFile: made.keyFile))
@@ -43,6 +46,7 @@ import Testing
         request.notAfter = request.notBefore + 1
         let old = try SelfSigned.make(request)
         try old.write(certificateFile: directory + "/cert.pem", keyFile: directory + "/key.pem")
+
         let made = try SelfSigned.ensure(directory: directory, hosts: ["localhost"], validityYears: 1)
         let context = try TLSContext(.server(certificateFile: made.certificateFile, keyFile: made.keyFile))
         #expect(context.certificate?.serialNumber != old.certificate.serialNumber)
@@ -54,6 +58,7 @@ import Testing
         let server = TLSConfiguration.server(certificateFile: made.certificateFile, keyFile: made.keyFile)
         var client = TLSConfiguration.client(trustedCAFile: made.certificateFile, serverName: "localhost")
         PeerVerificationTests.expectAccepted(try PeerVerificationTests.run(server, client))
+
         client = .client()
         client.insecureSkipVerify = true
         PeerVerificationTests.expectAccepted(try PeerVerificationTests.run(server, client))

@@ -3,6 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+/// Data passes through the TLS handler unchanged, with bounded buffers.
 @Suite struct TransferTests {
     static func connected(
         version: TLSVersion = .tls13, limits: TLSLimits = TLSLimits(), halfClosure: Bool = false
@@ -10,6 +11,7 @@ import Testing
         let files = try Certificates()
         var server = files.serverConfiguration()
         server.maximumVersion = version
+
         let pair = try Pair(
             server: TLSContextSource(server), client: TLSContextSource(files.clientConfiguration()), limits: limits,
             allowsHalfClosure: halfClosure)
@@ -39,6 +41,7 @@ import Testing
         let sides = [(pair.client, pair.server), (pair.server, pair.client)]
         var offsets = [0, 0]
         var unfulfilled = 0
+
         while offsets != [total, total] {
             for (index, (from, to)) in sides.enumerated() {
                 for _ in 0..<Int.random(in: 1...5, using: &generator) {
@@ -51,6 +54,7 @@ import Testing
                     from.channel.write(bytes, promise: promise)
                     offsets[index] += count
                 }
+
                 from.channel.flush()
                 var cipher = try from.takeOutput()
                 while cipher.readableBytes > 0 {
@@ -60,15 +64,18 @@ import Testing
                 }
             }
         }
+
         #expect(unfulfilled == 0)
         #expect(pair.server.recorder.bytes == ByteBuffer(bytes: sent[0]))
         #expect(pair.client.recorder.bytes == ByteBuffer(bytes: sent[1]))
-        #expect(pair.server.recorder.errors == [] && pair.client.recorder.errors == [])
+        #expect(pair.server.recorder.errors == [])
+        #expect(pair.client.recorder.errors == [])
     }
 
     @Test(arguments: TLSVersion.allCases) func oneByteAtATime(version: TLSVersion) throws {
         let pair = try Self.connected(version: version)
         let bytes = Self.numbers(40_000, seed: 5)
+
         pair.client.channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil)
         try pair.exchange(piece: 1)
         #expect(pair.server.recorder.bytes == ByteBuffer(bytes: bytes))
@@ -84,13 +91,16 @@ import Testing
         }
         #expect(try pair.client.channel.readOutbound(as: ByteBuffer.self) == nil)
         #expect(completed == [])
+
         pair.client.channel.flush()
         #expect(completed == Array(0..<100))
         let cipher = try #require(try pair.client.channel.readOutbound(as: ByteBuffer.self))
         #expect(try pair.client.channel.readOutbound(as: ByteBuffer.self) == nil)
+
         // One record: 5 bytes of header, 1 byte of content type and 16 bytes of tag.
         let plain = (0..<100).map { "message \($0);" }.joined()
         #expect(cipher.readableBytes == plain.utf8.count + 22)
+
         try pair.server.receive(cipher)
         #expect(String(buffer: pair.server.recorder.bytes) == plain)
     }
@@ -99,15 +109,18 @@ import Testing
         var limits = TLSLimits()
         limits.unsealedBytesMax = 1000
         let pair = try Self.connected(limits: limits)
+
         for _ in 0..<10 { pair.client.channel.write(ByteBuffer(repeating: 1, count: 600), promise: nil) }
         // Nothing was flushed. But the next handler has received five batches, which count for its watermark.
         #expect(try pair.client.channel.readOutbound(as: ByteBuffer.self) == nil)
+
         pair.client.channel.flush()
         var batches = 0
         while let batch = try pair.client.channel.readOutbound(as: ByteBuffer.self) {
             batches += 1
             try pair.server.receive(batch)
         }
+
         #expect(batches == 5)
         #expect(pair.server.recorder.bytes.readableBytes == 6000)
     }
@@ -117,6 +130,7 @@ import Testing
         limits.sealedBatchBytesMax = 100_000
         let pair = try Self.connected(limits: limits)
         let bytes = Self.numbers(1_000_000, seed: 9)
+
         pair.client.channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil)
         var batches = 0
         while let batch = try pair.client.channel.readOutbound(as: ByteBuffer.self) {
@@ -124,6 +138,7 @@ import Testing
             #expect(batch.readableBytes < 110_000)
             try pair.server.receive(batch)
         }
+
         #expect(batches == 10)
         #expect(pair.server.recorder.bytes == ByteBuffer(bytes: bytes))
     }
@@ -131,6 +146,7 @@ import Testing
     @Test func writesBeforeTheHandshakeWait() throws {
         let files = try Certificates()
         let pair = try Pair(files.serverConfiguration(), files.clientConfiguration())
+
         var completed = 0
         for part in ["a", "b", ""] {
             let promise = pair.client.channel.eventLoop.makePromise(of: Void.self)
@@ -140,8 +156,10 @@ import Testing
         pair.client.channel.flush()
         pair.client.channel.write(ByteBuffer(string: "c"), promise: nil)
         #expect(completed == 0)
+
         try pair.exchange()
         #expect(completed == 3)
+
         pair.client.channel.flush()
         try pair.exchange()
         #expect(String(buffer: pair.server.recorder.bytes) == "abc")
@@ -154,8 +172,10 @@ import Testing
         let pair = try Pair(
             server: TLSContextSource(files.serverConfiguration()),
             client: TLSContextSource(files.clientConfiguration()), limits: limits)
+
         let promise = pair.client.channel.eventLoop.makePromise(of: Void.self)
         pair.client.channel.write(ByteBuffer(repeating: 0, count: 101), promise: promise)
+
         #expect(throws: TLSError.self) { try promise.futureResult.wait() }
         #expect(pair.client.recorder.errors.map(\.code) == [.limit])
         pair.client.channel.embeddedEventLoop.run()

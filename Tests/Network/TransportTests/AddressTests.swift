@@ -60,23 +60,26 @@ struct AddressTests {
         ("unix://a", "unix://b", false),
     ])
     func comparison(a: String, b: String, areEqual: Bool) throws {
-        let (a, b) = (try ServerURL.list(a), try ServerURL.list(b))
+        let a = try ServerURL.list(a)
+        let b = try ServerURL.list(b)
         #expect(ServerURL.areEqual(a, b, timeout: .zero) == areEqual)
         #expect(ServerURL.areEqual(b, a, timeout: .zero) == areEqual)
     }
 
-    /// Runs `body` with a server that answers plain HTTP on the given URLs.
+    /// Runs `body` with a server that serves plain HTTP on the given URLs.
     private func with(
         _ urls: [String], security: PipelineSecurity? = nil, _ body: ([SocketAddress]) async throws -> Void
     ) async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let server = try await GRPCServer.make(group: group, dispatcher: { _ in TestDispatcher() })
+
         do {
             let urls = try urls.map { try ServerURL($0) }
             try await body(try await server.listen(on: urls, name: "test", security: security))
         } catch {
             Issue.record(error)
         }
+
         await server.shutdown(gracePeriod: .zero)
         try await group.shutdownGracefully()
     }
@@ -117,10 +120,12 @@ struct AddressTests {
         let other = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
         let port = try #require(other.localAddress?.port)
         let server = try await GRPCServer.make(group: group, dispatcher: { _ in TestDispatcher() })
+
         let reason = "listen tcp 127.0.0.1:\(port): bind: address already in use"
         await #expect(throws: ListenError(description: reason)) {
             try await server.listen(on: [try ServerURL("http://localhost:\(port)")], name: "test", security: nil)
         }
+
         await server.shutdown(gracePeriod: .zero)
         try await other.close()
     }
@@ -132,6 +137,7 @@ struct AddressTests {
             let port = try #require(addresses.first?.port)
             let loop = MultiThreadedEventLoopGroup.singleton.next()
             let addresses = try ["::1", "127.0.0.1"].map { try SocketAddress(ipAddress: $0, port: port) }
+
             let made = try await OutgoingChannel.connect(ClientBootstrap(group: loop), to: addresses, on: loop) { _ in }
             #expect(made.remoteAddress?.ipAddress == "127.0.0.1")
             try await made.close()
@@ -145,11 +151,13 @@ struct AddressTests {
             .bind(host: "127.0.0.1", port: 0).get()
         let port = try #require(silent.localAddress?.port)
         let security = PipelineSecurity(install: { _ in }, inspect: { _ in nil })
+
         let task = Task {
             try await RPCChannel.connect(
                 to: .tcp(host: "localhost", port: port), on: MultiThreadedEventLoopGroup.singleton, security: security)
         }
         task.cancel()
+
         await #expect(throws: RPCStatus.self) { try await task.value }
         try await silent.close()
     }

@@ -20,6 +20,7 @@ struct ClientMemoryTests {
     @Test func unfinishedRequestsAreEndedTheOldestFirst() throws {
         let server = try server()
         let probe = Probe(server)
+
         var ids: [Int32] = []
         for _ in 0..<60 {
             ids.append(probe.open("/test.T/Echo", body: unfinished(500_000), end: false))
@@ -27,8 +28,10 @@ struct ClientMemoryTests {
             server.advance(.milliseconds(100))
         }
         probe.exchange()
+
         let ended = ids.map { probe.answers[$0]!.status == RPCCode.unavailable.rawValue }
-        #expect(ended.prefix(10).allSatisfy { $0 } && !ended.suffix(5).contains(true), "\(ended)")
+        #expect(ended.prefix(10).allSatisfy { $0 }, "\(ended)")
+        #expect(!ended.suffix(5).contains(true), "\(ended)")
         #expect(server.loop.counters.endedForMemory == ended.count { $0 })
         #expect(probe.call("/test.T/Echo", [1]).messages == [[1]])
     }
@@ -37,9 +40,11 @@ struct ClientMemoryTests {
         let server = try server()
         let probe = Probe(server)
         let call = probe.open("/test.T/Echo", body: unfinished(10_000), end: false)
+
         server.loop.noteHeld(Self.bytesMax + 1_000_000)
         for _ in 0..<6 { server.advance(.milliseconds(500)) }
         probe.exchange()
+
         #expect(server.loop.counters.endedForMemory == 0)
         #expect(probe.answers[call]?.status == nil)
         server.loop.noteHeld(-Self.bytesMax - 1_000_000)
@@ -49,7 +54,9 @@ struct ClientMemoryTests {
         let server = try server()
         let probe = Probe(server, window: 1000)
         probe.consumes = false
+
         for _ in 0..<200 { probe.open("/test.T/Many", body: frame(text("100000"))) }
+
         #expect(server.loop.memory.heldBytes < Self.bytesMax / 2 + 4_000_000)
         #expect(server.loop.counters.endedForMemory == 0)
         let waiting = server.http2!.streams.map(\.outbound.count)
@@ -64,11 +71,13 @@ struct ClientMemoryTests {
         let slow = probe.open("/test.T/Bidi", body: frame([UInt8](repeating: 1, count: 900_000)), end: false)
         let answered = probe.open("/test.T/Echo", body: frame([UInt8](repeating: 1, count: 900_000)))
         #expect(server.http2!.outboundBufferedBytes > 1_800_000)
+
         for _ in 0..<40 { probe.open("/test.T/Echo", body: unfinished(500_000), end: false) }
+
         #expect(probe.answers[slow]!.status == RPCCode.unavailable.rawValue)
         #expect(probe.answers[slow]!.message.contains("memory"))
         #expect(server.dispatcher.handlers[0].events == ["cancelled"])
-        // The call was carried out, so the client must not be told to repeat it.
+        // The call was executed, so the client must not be told to repeat it.
         #expect(probe.answers[answered]!.closedWith == .enhanceYourCalm)
     }
 
@@ -77,14 +86,18 @@ struct ClientMemoryTests {
         let probe = Probe(server)
         let held = (0..<300).map { _ in probe.open("/test.T/Hold", body: frame([UInt8](repeating: 1, count: 9000))) }
         #expect(held.count == 300)
+
         for call in server.dispatcher.held { call.reply([1]) }
         server.dispatcher.held = []
         probe.exchange()
         #expect(server.loop.memory.heldBytes > 300 * 1000)
+
         server.http2!.dropIdleMemory()
         #expect(server.loop.memory.heldBytes == 0)
+
         probe.open("/test.T/Bidi", body: frame([1]), end: false)
         #expect(server.loop.memory.heldBytes > 0)
+
         server.disconnect()
         #expect(server.loop.memory.heldBytes == 0)
     }
@@ -98,6 +111,7 @@ struct ClientMemoryTests {
         func chosen(_ bytes: Int, youngest: UInt32) -> [Int] {
             MemoryHolder.choose(from: holders, bytes: bytes, youngest: youngest).map(\.bytes)
         }
+
         #expect(chosen(1, youngest: 9) == [900])
         #expect(chosen(901, youngest: 9) == [900, 2000])
         #expect(chosen(9999, youngest: 9) == [900, 2000, 1000])

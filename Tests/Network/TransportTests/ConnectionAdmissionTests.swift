@@ -32,21 +32,26 @@ struct ConnectionAdmissionTests {
         let server = try await GRPCServer.make(
             group: group, configuration: configuration, dispatcher: { _ in TestDispatcher() })
         let address = try await server.bind(.init(address: .tcp(host: "127.0.0.1", port: 0)))
+
         let sockets = try await withThrowingTaskGroup(of: (any Channel).self) { tasks in
             for _ in 0..<10 { tasks.addTask { try await ClientBootstrap(group: group).connect(to: address).get() } }
             var all: [any Channel] = []
             for try await socket in tasks { all.append(socket) }
             return all
         }
+
         // The server closes eight connections. The others stay until they have been silent for too long.
         let deadline = NIODeadline.now() + .seconds(60)
         while await server.counters().connectionsRefused < 8, NIODeadline.now() < deadline {
             try await Task.sleep(nanoseconds: 5_000_000)
         }
         #expect(await server.counters().connectionsRefused == 8)
+
         let troubles = told.withLockedValue { $0 }
         // Eight refusals within ten seconds are reported once, unless the machine is very slow.
-        #expect(troubles.first == .tooMany(connectionsMax: 2) && troubles.count < 8)
+        #expect(troubles.first == .tooMany(connectionsMax: 2))
+        #expect(troubles.count < 8)
+
         for socket in sockets { try? await socket.close() }
         await server.shutdown(gracePeriod: .zero)
     }
@@ -62,8 +67,10 @@ struct ConnectionAdmissionTests {
                 try channel.pipeline.syncOperations.addHandler(AcceptPause(reporter: reporter, pause: pause))
             }
         }.bind(host: "127.0.0.1", port: 0).get()
+
         func isReading() async throws -> Bool { try await listening.getOption(.autoRead).get() }
         #expect(try await isReading())
+
         listening.pipeline.fireErrorCaught(IOError(errnoCode: EMFILE, reason: "accept"))
         if pause > .seconds(1) {
             #expect(try await isReading() == false)
@@ -76,6 +83,7 @@ struct ConnectionAdmissionTests {
             let client = try await ClientBootstrap(group: group).connect(to: #require(listening.localAddress)).get()
             try await client.close()
         }
+
         #expect(told.withLockedValue { $0 } == [.cannotAccept(errno: EMFILE)])
         try await listening.close()
     }

@@ -78,17 +78,23 @@ struct FuzzTests {
         for _ in 0..<40 {
             let server = try EmbeddedServer()
             let bytes = damage(validHTTP2(&random), &random)
+
             let answered = feed(server, bytes, &random)
             #expect(answered < 2 << 20)
             let calls = server.dispatcher.handlers.map(\.call) + server.dispatcher.held
             for call in calls { #expect(call.inbound.count <= bytes.count) }
+
             server.disconnect()
             #expect(!server.isOpen)
-            for call in calls { #expect(!call.isLive && call.connection == nil) }
+            for call in calls {
+                #expect(!call.isLive)
+                #expect(call.connection == nil)
+            }
             for handler in server.dispatcher.handlers {
                 // The `Source` handler is cancelled twice: as a stream handler and as a message source.
                 #expect(handler.events.filter { $0 == "cancelled" }.count <= (handler.name == "Source" ? 2 : 1))
             }
+
             let counters = server.loop.counters
             #expect(counters.streamsOpened == counters.streamsClosed)
             #expect(counters.started.reduce(0, +) == counters.handled.reduce(0, +))
@@ -102,6 +108,7 @@ struct FuzzTests {
             let server = try EmbeddedServer()
             let answered = feed(server, damage(validHTTP1(&random), &random), &random)
             #expect(answered < 1 << 20)
+
             server.disconnect()
             #expect(server.loop.handlers.isEmpty)
         }
@@ -126,6 +133,7 @@ struct FuzzTests {
         }
         probe.exchange()
         let good = probe.server.everything
+
         for _ in 0..<40 {
             let client = try EmbeddedClient()
             var outcomes = 0
@@ -136,6 +144,7 @@ struct FuzzTests {
             let listener = Listener()
             client.connection?.stream(RPCPath("/test.T/Bidi"), handler: listener).send([1, 2, 3])
             client.channel.embeddedEventLoop.run()
+
             var rest = damage(good, &random)[...]
             while !rest.isEmpty, client.channel.isActive {
                 let count = min(rest.count, random.next(in: 1..<2000))
@@ -143,9 +152,11 @@ struct FuzzTests {
                 client.channel.embeddedEventLoop.run()
                 rest = rest.dropFirst(count)
             }
+
             client.channel.close(promise: nil)
             client.channel.embeddedEventLoop.run()
-            #expect(outcomes == 3 && listener.outcomes == 1)
+            #expect(outcomes == 3)
+            #expect(listener.outcomes == 1)
         }
     }
 }
@@ -167,6 +178,7 @@ final class EmbeddedClient {
         let handler = ClientHandler(configuration: configuration, security: nil, authority: "a", ready: ready)
         try channel.pipeline.syncOperations.addHandler(handler)
         channel.embeddedEventLoop.run()
+
         // A connection is ready after the server has sent its settings.
         try channel.writeInbound(ByteBuffer(bytes: RawFrames.frame(4)))
         connection = try ready.futureResult.wait().value

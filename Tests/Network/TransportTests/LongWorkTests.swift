@@ -6,6 +6,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+/// Long jobs share an event loop with its sockets.
 @Suite struct LongWorkTests {
     @Test("A loop accepts a connection while several jobs continue without end")
     func socketsAreServed() async throws {
@@ -17,6 +18,7 @@ import Testing
             isDone.withLockedValue { $0 = true }
             return channel.close()
         }.bind(host: "127.0.0.1", port: 0).get()
+
         try await loop.submit {
             let work = LongWork(eventLoop: loop)
             func slice() {
@@ -25,6 +27,7 @@ import Testing
             }
             for _ in 0..<3 { slice() }
         }.get()
+
         _ = try RawSocket(port: try #require(listener.localAddress?.port))
         try await eventually("the connection is accepted") { isDone.withLockedValue { $0 } }
         try await group.shutdownGracefully()

@@ -32,7 +32,9 @@ struct LoopbackTests {
         let address = try await server.bind(.init(address: .tcp(host: "127.0.0.1", port: 0)))
         let channel = try await RPCChannel.connect(
             to: .tcp(host: "127.0.0.1", port: address.port!), on: group, configuration: client)
+
         try await body(server, address, channel)
+
         await channel.close()
         await server.shutdown(gracePeriod: .milliseconds(100))
         try await Self.settle { server.connectionCount == 0 }
@@ -44,7 +46,9 @@ struct LoopbackTests {
         do {
             try await body()
             return nil
-        } catch { return error as? RPCStatus }
+        } catch {
+            return error as? RPCStatus
+        }
     }
 
     @Test func unaryCalls() async throws {
@@ -53,13 +57,17 @@ struct LoopbackTests {
                 let message = [UInt8](repeating: 3, count: size)
                 same(try await channel.unary(Self.echo, message), message)
             }
+
             let failed = await failure { _ = try await channel.unary(RPCPath("/test.T/Fail"), text("x")) }
             #expect(failed == RPCStatus(.failedPrecondition, "no: x ü%\n"))
             let unknown = await failure { _ = try await channel.unary(RPCPath("/test.T/X"), []) }
             #expect(unknown?.code == .unimplemented)
+
             let counters = await server.counters()
-            #expect(counters.handled(0, .ok) == 5 && counters.started[0] == 5)
-            #expect(counters.receivedBytes > 1_600_000 && counters.sentBytes > 1_600_000)
+            #expect(counters.handled(0, .ok) == 5)
+            #expect(counters.started[0] == 5)
+            #expect(counters.receivedBytes > 1_600_000)
+            #expect(counters.sentBytes > 1_600_000)
         }
     }
 
@@ -69,6 +77,7 @@ struct LoopbackTests {
         try await with(client: client) { server, _, channel in
             let message = [UInt8](repeating: 3, count: 500_000)
             same(try await channel.unary(Self.echo, message), message)
+
             let receivedBytesNow = await server.counters().receivedBytes
             #expect(receivedBytesNow < 50_000)
             let sentBytesNow = await server.counters().sentBytes
@@ -92,6 +101,7 @@ struct LoopbackTests {
                         })
                 }
             }
+
             same(try await done.futureResult.get(), 10_000)
         }
     }
@@ -116,16 +126,19 @@ struct LoopbackTests {
                 given = given * 10
             }
             #expect(late == 1)
+
             let task = Task { await failure { _ = try await channel.unary(Self.hold, []) } }
             try await Self.settle { await server.counters().started[1] == 2 }
             task.cancel()
             #expect(await task.value?.code == .cancelled)
+
             try await Self.settle {
                 let counters = await server.counters()
                 return counters.handled.reduce(0, +) == counters.started.reduce(0, +)
             }
             let counters = await server.counters()
-            #expect(counters.started[1] == 2 && counters.streamsOpened == counters.streamsClosed)
+            #expect(counters.started[1] == 2)
+            #expect(counters.streamsOpened == counters.streamsClosed)
             #expect(counters.handled.reduce(0, +) == counters.started.reduce(0, +))
         }
     }
@@ -138,9 +151,11 @@ struct LoopbackTests {
                 try await stream.send([UInt8](repeating: 1, count: index * 10))
                 sizes.append(try await stream.next()!.count)
             }
+
             stream.finishSending()
             same(try await stream.next(), nil)
             #expect(sizes == (0..<100).map { $0 * 10 })
+
             let cancelled = channel.stream(Self.bidi)
             try await cancelled.send([1])
             _ = try await cancelled.next()
@@ -154,12 +169,15 @@ struct LoopbackTests {
             let stream = channel.stream(Self.many)
             try await stream.send(text("20000"))
             stream.finishSending()
+
             try await Self.settle { await server.counters().sentBytes > 1_000_000 }
             try await Task.sleep(nanoseconds: 200_000_000)
             // The client requests 20 MB. Data that it does not read stays at the server.
             let sentBytesNow = await server.counters().sentBytes
-            #expect(sentBytesNow > 1_000_000 && sentBytesNow < 8_000_000)
+            #expect(sentBytesNow > 1_000_000)
+            #expect(sentBytesNow < 8_000_000)
             same(try await channel.unary(Self.echo, [1]), [1])
+
             var count = 0
             for try await message in stream { count += message.count }
             #expect(count == 20_000_000)
@@ -172,11 +190,14 @@ struct LoopbackTests {
             let stream = channel.stream(Self.bidi)
             try await stream.send([1])
             _ = try await stream.next()
+
             await server.shutdown(gracePeriod: .milliseconds(50))
             #expect(await pending.value?.code == .unavailable)
             #expect(await failure { _ = try await stream.next() }?.code == .unavailable)
+
             try await channel.closed.get()
             #expect(await failure { _ = try await channel.unary(Self.echo, []) }?.code == .unavailable)
+
             // The server's own former port is not suitable, because another test may use it by now.
             let silent = try ReservedPort()
             let refused = await failure {
@@ -192,6 +213,7 @@ struct LoopbackTests {
             let stream = channel.stream(Self.bidi)
             try await stream.send([1])
             _ = try await stream.next()
+
             let shutdown = Task { await server.shutdown(gracePeriod: .minutes(1)) }
             func isGoingAway() async -> Bool {
                 (try? await channel.eventLoop.submit { channel.connection.isGoingAway }.get()) == true
@@ -199,6 +221,7 @@ struct LoopbackTests {
             try await Self.settle { await isGoingAway() }
             #expect(await isGoingAway())
             #expect(await failure { _ = try await channel.unary(Self.echo, []) }?.code == .unavailable)
+
             try await stream.send([2])
             same(try await stream.next(), [2])
             stream.finishSending()
@@ -213,13 +236,16 @@ struct LoopbackTests {
         let listener = try await ServerBootstrap(group: group)
             .childChannelInitializer { $0.pipeline.addHandler(SettingsOnly()) }
             .bind(host: "127.0.0.1", port: 0).get()
+
         var client = ClientConfiguration()
         client.keepalive.interval = .milliseconds(50)
         client.keepalive.timeout = .milliseconds(50)
         let channel = try await RPCChannel.connect(
             to: .tcp(host: "127.0.0.1", port: listener.localAddress!.port!), on: group, configuration: client)
+
         #expect(await failure { _ = try await channel.unary(Self.echo, []) }?.code == .unavailable)
         try await channel.closed.get()
+
         try await listener.close()
         try await group.shutdownGracefully()
     }
@@ -230,11 +256,13 @@ struct LoopbackTests {
         let listener = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
         var client = ClientConfiguration()
         client.connectTimeout = .milliseconds(100)
+
         let error = await failure {
             _ = try await RPCChannel.connect(
                 to: .tcp(host: "127.0.0.1", port: listener.localAddress!.port!), on: group, configuration: client)
         }
         #expect(error == RPCStatus(.unavailable, "connection error: timed out"))
+
         try await listener.close()
         try await group.shutdownGracefully()
     }
@@ -245,12 +273,15 @@ struct LoopbackTests {
         try await with(configuration) { server, _, channel in
             let path = "/tmp/martlet-transport-\(UInt64.random(in: 0..<UInt64.max)).sock"
             defer { unlink(path) }
-            // The client may be connected before the server has accepted the connection. An answer proves that the
+
+            // The client may be connected before the server has accepted the connection. A response proves that the
             // server has accepted it and counts it.
             same(try await channel.unary(Self.echo, [8]), [8])
+
             _ = try await server.bind(.init(address: .unix(path: path), name: "unix"))
             let second = try await RPCChannel.connect(to: .unix(path: path), on: channel.eventLoop)
             same(try await second.unary(Self.echo, [9]), [9])
+
             let third = await failure {
                 let third = try await RPCChannel.connect(to: .unix(path: path), on: channel.eventLoop)
                 _ = try await third.unary(Self.echo, [9])
@@ -260,7 +291,7 @@ struct LoopbackTests {
         }
     }
 
-    /// The answers come from another thread.
+    /// The responses come from another thread.
     @Test func repliesFromOtherThreads() async throws {
         final class Threaded: RPCDispatcher {
             let methodCount = TestDispatcher.table.count
@@ -274,11 +305,13 @@ struct LoopbackTests {
                 pool.submit { _ in call.eventLoop.execute { call.reply(bytes) } }
             }
         }
+
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let pool = NIOThreadPool(numberOfThreads: 2)
         pool.start()
         let server = try await GRPCServer.make(group: group, dispatcher: { _ in Threaded(pool) })
         let address = try await server.bind(.init(address: .tcp(host: "127.0.0.1", port: 0)))
+
         await withTaskGroup(of: Int.self) { tasks in
             for _ in 0..<4 {
                 tasks.addTask {
@@ -286,6 +319,7 @@ struct LoopbackTests {
                         let channel = try? await RPCChannel.connect(
                             to: .tcp(host: "127.0.0.1", port: address.port!), on: group)
                     else { return 0 }
+
                     var right = 0
                     for index in 0..<500 {
                         if index % 3 == 0 {
@@ -300,6 +334,7 @@ struct LoopbackTests {
             }
             for await right in tasks { #expect(right == 500) }
         }
+
         await server.shutdown(gracePeriod: .zero)
         try await pool.shutdownGracefully()
         try await group.shutdownGracefully()

@@ -2,8 +2,9 @@ import MartletTransport
 import NIOCore
 import Testing
 
+/// DNS SRV records, and the choice of a server among them.
 @Suite struct ServiceRecordTests {
-    /// An answer for the name `ex`: an alias, then records for `a.ex` and `b.ex`, with compressed names.
+    /// A response for the name `ex`: an alias, then records for `a.ex` and `b.ex`, with compressed names.
     private static let parts: [[UInt8]] = [
         [0, 1, 0x81, 0x80, 0, 1, 0, 3, 0, 0, 0, 0], [2, 101, 120, 0, 0, 33, 0, 1],
         [0xc0, 12, 0, 5, 0, 1, 0, 0, 0, 9, 0, 2], [0xc0, 12],
@@ -19,6 +20,7 @@ import Testing
             ServiceRecord(url: try ServerURL("https://a.ex:257"), priority: 20, weight: 5),
         ]
         #expect(try NameLookup.records(in: message, scheme: .https) == expected)
+
         var circle = message
         circle[message.count - 1] = UInt8(message.count - 2)
         for bad in message.indices.map({ Array(message[..<$0]) }) + [circle] {
@@ -34,6 +36,7 @@ import Testing
             (0..<4).compactMap { _ in choice.next(except: tried, now: .uptimeNanoseconds(time)) }.sorted()
         }
         #expect(four(at: 0) == [0, 0, 0, 1])
+
         let changes = [0, 0, 1].map { choice.note($0, isReachable: false, now: .uptimeNanoseconds(0)) }
         #expect(changes == [true, false, true])
         #expect(four(at: 9) == [2, 2, 2, 2])

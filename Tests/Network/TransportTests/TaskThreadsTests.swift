@@ -2,6 +2,7 @@ import Foundation
 import MartletTransport
 import Testing
 
+/// The threads on which Swift's tasks run.
 @Suite struct TaskThreadsTests {
     /// The hook applies to a whole process, so the test has a process of its own.
     @Test("Swift's runtime honours the private hook that moves tasks to SwiftNIO's thread pool")

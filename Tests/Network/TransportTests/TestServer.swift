@@ -37,6 +37,7 @@ final class TestDispatcher: RPCDispatcher {
             guard numbers.count == 2, numbers.allSatisfy({ (0...10_000_000).contains($0) }) else {
                 return call.fail(RPCStatus(.invalidArgument, "two numbers are wanted"))
             }
+
             let body = TestBody(length: numbers[1])
             bodies.append(body)
             call.reply(length: numbers[0], body: body)
@@ -143,7 +144,7 @@ final class TestBody: SlicedBody {
     func cancelled() { isCancelled = true }
 }
 
-/// Answers HTTP requests: `/echo` with the body, `/later` when the test says so, and all other paths with the path
+/// Responds to HTTP requests: `/echo` with the body, `/later` when the test says so, and all other paths with the path
 /// itself.
 final class TestResponder: HTTPResponder {
     var later: [HTTPReply] = []
@@ -180,11 +181,13 @@ final class EmbeddedServer {
         _ configuration: ServerConfiguration = ServerConfiguration(), isGRPCEnabled: Bool = true,
         hasResponder: Bool = true, security: PipelineSecurity? = nil
     ) throws {
-        let (dispatcher, responder) = (dispatcher, responder)
+        let dispatcher = dispatcher
+        let responder = responder
         let boxed = NIOLoopBound(responder, eventLoop: channel.eventLoop)
         loop = ServerLoop(
             eventLoop: channel.eventLoop, dispatcher: dispatcher, configuration: configuration,
             responders: { _, _ in hasResponder ? boxed.value : nil })
+
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         let listener = GRPCServer.Listener(
             address: .tcp(host: "", port: 0), name: "test", security: security, isGRPCEnabled: isGRPCEnabled)
@@ -229,7 +232,7 @@ final class EmbeddedServer {
     func advance(_ time: TimeAmount) { channel.embeddedEventLoop.advanceTime(by: time) }
 }
 
-/// A client that sends any headers and bytes, and records all answers.
+/// A client that sends any headers and bytes, and records all responses.
 final class Probe: HTTP2Session {
     struct Response {
         var headers: [(name: String, value: String)] = []
@@ -242,7 +245,7 @@ final class Probe: HTTP2Session {
         var message: String {
             header("grpc-message").map { text in Array(text.utf8).withUnsafeBytes { PercentEncoding.decode($0) } } ?? ""
         }
-        /// The messages in the answer; nil if the last one is incomplete.
+        /// The messages in the response; nil if the last one is incomplete.
         var messages: [[UInt8]]? {
             var rest = data[...]
             var list: [[UInt8]] = []
@@ -281,6 +284,7 @@ final class Probe: HTTP2Session {
             let out = Array(output.bytes.readableBytesView)
             output.bytes.clear()
             if !out.isEmpty { server.send(out) }
+
             let answer = server.output()
             if !answer.isEmpty { _ = answer.withUnsafeBytes { receive($0) } }
             if out.isEmpty, answer.isEmpty { return }
@@ -300,14 +304,17 @@ final class Probe: HTTP2Session {
     ) -> Int32 {
         let pseudo = headers.filter { $0.name.hasPrefix(":") } + [(name: ":path", value: path)]
         let list = pseudo + headers.filter { !$0.name.hasPrefix(":") } + more
+
         let stream = ProbeStream()
         body.withUnsafeBytes { stream.outbound.append($0) }
         stream.outboundClosed = end
+
         var provider = nghttp2_data_provider()
         let pointer = Unmanaged.passUnretained(stream as HTTP2Stream).toOpaque()
         provider.source.ptr = pointer
         provider.read_callback = readData
         let id = withHeaderFields(list) { nghttp2_submit_request(session, nil, $0, $1, &provider, pointer) }
+
         adopt(stream, id: id)
         outboundBufferedBytes += body.count
         answers[id] = Response()
@@ -324,7 +331,7 @@ final class Probe: HTTP2Session {
         exchange()
     }
 
-    /// Makes a unary call and returns its answer.
+    /// Makes a unary call and returns its response.
     func call(
         _ path: String, _ message: [UInt8], more: [(name: String, value: String)] = []
     ) -> Response { answers[open(path, more: more, body: frame(message))]! }
@@ -395,6 +402,7 @@ enum RawFrames {
 
     static func integer(_ value: Int) -> [UInt8] {
         guard value >= 127 else { return [UInt8(value)] }
+
         var bytes: [UInt8] = [127]
         var rest = value - 127
         while rest >= 128 {

@@ -21,7 +21,9 @@ struct WindowProbeTests {
 
     @Test func frequentProbesWaitForOneSecond() throws {
         let client = try waitingClient()
-        #expect(client.call("/test.T/Echo", [1]).status == 0 && client.pongs == 4)
+        #expect(client.call("/test.T/Echo", [1]).status == 0)
+        #expect(client.pongs == 4)
+
         client.server.advance(WindowProbes.delay)
         client.exchange()
         #expect(client.pongs == 5)
@@ -38,8 +40,10 @@ struct WindowProbeTests {
 
     @Test(arguments: [0, WindowProbes.payload]) func furtherPingsDoNotWait(payload: UInt64) throws {
         let client = try waitingClient()
+
         call(client, ping: payload)
         #expect(client.pongs == 5)
+
         client.server.advance(WindowProbes.delay)
         client.exchange()
         #expect(client.pongs == 6)
@@ -48,8 +52,10 @@ struct WindowProbeTests {
     @Test(arguments: [(1 << 20, WindowProbes.largeWriteBytes), (1000, 2000)] as [(Int32, Int)])
     func aTightWindowEndsTheWait(window: Int32, bytes: Int) throws {
         let client = try waitingClient(window: window)
+
         call(client, bytes: bytes)
         #expect(client.pongs == 6)
+
         client.server.advance(WindowProbes.delay)
         client.exchange()
         #expect(client.pongs == 6)
@@ -60,9 +66,11 @@ struct WindowProbeTests {
         configuration.keepalive.minimumPingInterval = .zero
         configuration.limits.outboundAcknowledgementsMax = 10
         let client = Probe(try EmbeddedServer(configuration))
+
         for _ in 0..<20 { client.ping(WindowProbes.payload) }
         client.exchange()
         client.server.advance(.seconds(2))
+
         #expect(!client.server.isOpen)
     }
 }

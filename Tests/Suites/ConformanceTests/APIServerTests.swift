@@ -45,6 +45,7 @@ extension ConformanceTests {
             ]
             let method = String(path.split(separator: "/").last ?? "")
             guard let type = types[method] else { return method + "()" }
+
             var options = JSONEncodingOptions()
             options.preserveProtoFieldNames = true
             let json = try type.init(serializedBytes: bytes).jsonString(options: options)
@@ -62,6 +63,7 @@ extension ConformanceTests {
             let launcher = try ServerLauncher(command: try Binaries.martlet())
             defer { launcher.discard() }
             let server = try await launcher.start()
+
             let shapes = Shapes()
             let recorder = Mutation("nothing") { mutation in
                 mutation.onRequest = { path, bytes in
@@ -70,14 +72,17 @@ extension ConformanceTests {
                 }
             }
             let proxy = try await MutationProxy.start(toPort: server.clientPort, recorder)
+
             var options = RunOptions()
             options.target = Target(endpoints: [proxy.endpoint])
             options.selection.areas = ["kubernetes"]
             options.isExclusive = true
             options.model.duration = .seconds(2)
+
             let cases = try Suite.load(directory: ConformanceTests.casesDirectory)
             let report = try await Runner(cases, options: options).run()
             await proxy.stop()
+
             #expect(report.results.count > 20)
             #expect(report.results.filter { $0.outcome != .passed }.map { "\($0.id): \($0.outcome.message)" } == [])
             // The runner asks for the members, to name their number in the report.
@@ -92,6 +97,7 @@ extension ConformanceTests {
             func chosen(_ areas: [String], _ filters: String...) -> [String] {
                 cases.filter { $0.isChosen(areas: areas, filters: filters) }.map(\.id)
             }
+
             #expect(chosen([], "kubernetes/graceful-restart") == ["guarantees/graceful-restart"])
             #expect(chosen(["kubernetes"], "graceful-restart") == ["guarantees/graceful-restart"])
             #expect(chosen(["kubernetes"]).allSatisfy { $0.hasPrefix("kubernetes/") })
@@ -101,9 +107,11 @@ extension ConformanceTests {
             var options = RunOptions()
             options.launcher = launcher
             options.deviations = try Deviations(yaml: "a: [{case: kubernetes/b, reason: c}]", file: "", server: "a")
+
             let moved = Case("guarantees", "b", doc: "") { try $0.expectEqual(nil, Int?(181), "version") }
             let steps = "[{call: $method, request: {key: a}, response: {count: 1}}]"
             let text = "{area: kv, cases: [{name: a, doc: a, vars: {method: KV/Range}, steps: \(steps)}]}"
+
             let results = try await Runner([moved] + CaseFile.parse(text, file: "a"), options: options).run().results
             #expect(results[0].outcome == .deviates("version: expected 181, got nothing", reason: "c"))
             #expect(results[1].outcome.message.hasPrefix("step 1, call \"KV/Range\": "))

@@ -6,6 +6,7 @@ import Testing
 @testable import MartletConformance
 
 extension ConformanceTests {
+    /// The runner gives a usable report and cleans up when the store crashes or hangs, or the run is interrupted.
     @Suite("a broken store") struct BrokenStoreTests {
         private let write = Case("kv", "write", doc: "") { try await $0.put("a") }
 
@@ -46,7 +47,8 @@ extension ConformanceTests {
 
             #expect(report.results.map(\.outcome.word) == ["FAIL", "pass", "pass"])
             for format in ReportFormat.allCases { #expect(report.text(format).contains("panic: range.go:42")) }
-            #expect(servers(in: directory).count == 4 && !hasServer(in: directory))
+            #expect(servers(in: directory).count == 4)
+            #expect(!hasServer(in: directory))
         }
 
         @Test("a frozen endpoint stops the run, even under a load that the case waits for")
@@ -73,7 +75,8 @@ extension ConformanceTests {
                 let waiting = try ConformanceTests.makeCase("[{watch: w, create: {key: a}}, {expect: w, within: 100}]")
                 let report = try await Runner([waiting, write], options: options).run()
 
-                #expect(report.results.count == 1 && report.stopReason?.contains("hangs") == true)
+                #expect(report.results.count == 1)
+                #expect(report.stopReason?.contains("hangs") == true)
             }
         }
 
@@ -148,7 +151,8 @@ extension ConformanceTests {
                 let operation = await ConcurrencyCases.register(context, 1, 2, "a", choice: 1, known: &known)
 
                 let isUndecided = operation.kind == .compareAndSet(expected: expected, new: "1-2", succeeded: nil)
-                #expect(isUndecided && operation.end == nil)
+                #expect(isUndecided)
+                #expect(operation.end == nil)
             }
         }
 

@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletTestSupport
 import Testing
 
@@ -10,9 +11,7 @@ import Testing
 /// `make test-servers` sets. Each test has its own servers, because cases expect exact revisions.
 @Suite("Conformance", .needsOptimisedServer, .timeLimit(.minutes(15))) struct ConformanceTests {
     /// The repository's directory of case files.
-    static let casesDirectory =
-        URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().path + "/conformance/cases"
+    static let casesDirectory = Repository.path("conformance/cases")
 
     /// A case with these steps, in YAML.
     static func makeCase(_ steps: String) throws -> Case {

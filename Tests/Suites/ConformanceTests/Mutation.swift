@@ -114,18 +114,21 @@ struct StreamMutation: Sendable {
         {
             return watch(response).compactMap { try? $0.serializedBytes() }
         }
+
         if method == "/etcdserverpb.Lease/LeaseKeepAlive", let keepAlive,
             var response = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
         {
             keepAlive(&response)
             return (try? response.serializedBytes()).map { [$0] } ?? []
         }
+
         if method == Mutation.rangeStream, let listPart,
             var response = try? Etcdserverpb_RangeStreamResponse(serializedBytes: message)
         {
             listPart(&response.rangeResponse)
             return (try? response.serializedBytes()).map { [$0] } ?? []
         }
+
         return [message]
     }
 }

@@ -28,11 +28,13 @@ final class MutationProxy: Sendable {
     static func start(toPort port: Int, _ mutation: Mutation) async throws -> MutationProxy {
         let group = MultiThreadedEventLoopGroup.singleton
         let upstream = try await RPCChannel.connect(to: .tcp(host: "127.0.0.1", port: port), on: group)
+
         var configuration = ServerConfiguration()
         configuration.limits.receivedMessageBytesMax = 64 * 1024 * 1024
         let server = try await GRPCServer.make(
             group: group, configuration: configuration,
             dispatcher: { _ in ProxyDispatcher(upstream: upstream, mutation: mutation) })
+
         let address = try await server.bind(.init(address: .tcp(host: "127.0.0.1", port: 0)))
         guard let endpoint = Endpoint("http://127.0.0.1:\(address.port ?? 0)") else { throw TestFailure("no endpoint") }
         return MutationProxy(endpoint: endpoint, server: server, upstream: upstream)
@@ -47,11 +49,7 @@ final class MutationProxy: Sendable {
 /// Forwards the calls of one event loop.
 private final class ProxyDispatcher: RPCDispatcher {
     private static let methods = MartletWire.RPCMethod.table.map { method in
-        (
-            path: String(decoding: method.path.array, as: UTF8.self),
-            kind: method.streaming == .unary
-                ? RPCKind.unary : method.streaming == .serverStreaming ? .serverStreaming : .bidirectional
-        )
+        (path: String(decoding: method.path.array, as: UTF8.self), kind: kind(of: method))
     }
     private static let table = RPCMethodTable(methods)
     private static let paths = methods.map { RPCPath(immortal: $0.path) }
@@ -64,6 +62,14 @@ private final class ProxyDispatcher: RPCDispatcher {
         self.mutation = mutation
     }
 
+    private static func kind(of method: RPCMethodDescription) -> RPCKind {
+        switch method.streaming {
+        case .unary: .unary
+        case .serverStreaming: .serverStreaming
+        default: .bidirectional
+        }
+    }
+
     var methodCount: Int { Self.table.count }
 
     func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? {
@@ -74,7 +80,8 @@ private final class ProxyDispatcher: RPCDispatcher {
     func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
 
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
-        let (upstream, mutation) = (upstream, mutation)
+        let upstream = upstream
+        let mutation = mutation
         let method = Self.methods[call.method.index].path
         let path = Self.paths[call.method.index]
         let request = mutation.request(method, [UInt8](message))
@@ -93,8 +100,10 @@ private final class ProxyDispatcher: RPCDispatcher {
                     call.eventLoop.execute { call.reply(response) }
                     return
                 }
+
                 var reply = try await upstream.unary(path, request, deadline: deadline)
                 if mutation.isRepeated(method) { reply = try await upstream.unary(path, request, deadline: deadline) }
+
                 let changed = try? await mutation.rangeReply(method, request, reply) { further in
                     try await Etcdserverpb_RangeResponse(
                         serializedBytes: upstream.unary(path, further.serializedBytes()))
@@ -125,12 +134,14 @@ private final class ProxyStream: RPCStreamHandler {
         self.stream = stream
         self.method = method
         self.mutation = mutation
+
         let (queue, continuation) = AsyncStream.makeStream(of: [UInt8].self)
         requests = continuation
         Task {
             for await request in queue { try? await stream.send(request) }
             stream.finishSending()
         }
+
         let state = mutation.makeStream(method)
         Task {
             do throws(RPCStatus) {

@@ -134,9 +134,11 @@ extension ConformanceTests {
             let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
             let server = try await launcher.start()
+
             let ids = Set(self.known.values.compactMap(\.general))
             let cases = suite.filter { ids.contains($0.id) && $0.area != "kubernetes" }
             let caught = try await failures(Mutation("nothing") { _ in }, server, of: cases, RunOptions())
+
             // The reference has bugs of its own in its progress notifications.
             let known = try Deviations(
                 file: ConformanceTests.casesDirectory + "/../deviations.yaml", server: "etcd-3.5.1")

@@ -28,7 +28,8 @@ extension Mutation {
             }
         },
         Mutation("stale read now and then", in: "concurrency") { mutation in
-            let (memory, counter) = (Memory<[UInt8]>(), Counter())
+            let memory = Memory<[UInt8]>()
+            let counter = Counter()
             mutation.onReply = { method, request, reply in
                 guard method == range else { return nil }
                 let before = memory.exchange(request, reply)
@@ -84,7 +85,8 @@ extension Mutation {
         },
         Mutation("sort ignored", in: "range") {
             $0.requests(range, Etcdserverpb_RangeRequest.self) {
-                $0.sortOrder = .none; $0.sortTarget = .key
+                $0.sortOrder = .none
+                $0.sortTarget = .key
             }
         },
         Mutation("revision bounds ignored", in: "range") {
@@ -100,11 +102,13 @@ extension Mutation {
     private static let writes: [Mutation] = [
         Mutation("put done twice", in: "kv") { $0.repeatedMethod = put },
         Mutation("put acknowledged and not done, now and then", in: "kv", "concurrency") { mutation in
-            let (memory, counter) = (Memory<[UInt8]>(), Counter())
+            let memory = Memory<[UInt8]>()
+            let counter = Counter()
             mutation.onReply = { method, _, reply in
                 if method == put { _ = memory.exchange([], reply) }
                 return nil
             }
+
             mutation.onInstead = { method, _ in
                 guard method == put, counter.strikes(every: 9), let last = memory.exchange([], []), !last.isEmpty,
                     var response = try? Etcdserverpb_PutResponse(serializedBytes: last)
@@ -196,7 +200,8 @@ extension Mutation {
         },
         Mutation("two responses in the wrong order", in: "watch") {
             $0.events {
-                let (memory, counter) = (Memory<[Etcdserverpb_WatchResponse]>(), Counter())
+                let memory = Memory<[Etcdserverpb_WatchResponse]>()
+                let counter = Counter()
                 return { response in
                     let held = memory.exchange([], []) ?? []
                     if held.isEmpty, counter.strikes(every: 10) {
@@ -211,7 +216,8 @@ extension Mutation {
             $0.events {
                 { response in
                     guard response.events.count > 1 else { return [response] }
-                    var (first, second) = (response, response)
+                    var first = response
+                    var second = response
                     first.events = [response.events[0]]
                     second.events.removeFirst()
                     return [first, second]

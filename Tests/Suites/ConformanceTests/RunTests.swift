@@ -10,6 +10,7 @@ import Testing
 @testable import MartletConformance
 
 extension ConformanceTests {
+    /// Whole runs against etcd and Martlet.
     @Suite("against servers", .serialized) struct RunTests {
         @Test("the reference passes the suite, so the cases are right")
         func reference() async throws {
@@ -17,6 +18,7 @@ extension ConformanceTests {
             let areas: Set = [
                 "kv", "txn", "range", "revisions", "errors", "health", "http", "lock", "election", "gateway",
             ]
+
             // The cases that apply only up to an older level cannot run on Martlet.
             let passed = try await QuickRun.passed(program, "etcd-3.5.1", runs: 2) {
                 areas.contains($0.area) || $0.until != nil
@@ -31,6 +33,7 @@ extension ConformanceTests {
                 let strict = Case("guarantees", "strict", doc: "", needs: [.private]) {
                     try await GuaranteeCases.previousUnderCompaction($0, mayLoseHistory: false)
                 }
+
                 let report = try await Runner([strict], options: options).run()
                 #expect(report.results.map(\.outcome) == [.passed])
             }
@@ -66,6 +69,7 @@ extension ConformanceTests {
             let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
             let server = try await launcher.start()
+
             let (reached, onReached) = AsyncStream<Void>.makeStream()
             let endless = Case("kv", "endless", doc: "It does not end", timeout: .seconds(600)) { context in
                 defer { onReached.finish() }
@@ -73,6 +77,7 @@ extension ConformanceTests {
                 let load = WriteLoad(context)
                 let writing = Task { await load.run(writers: 4) }
                 defer { load.stop() }
+
                 let watch = try await context.watch("load/")
                 try await context.put("leased", "v", lease: lease)
                 onReached.finish()
@@ -80,6 +85,7 @@ extension ConformanceTests {
                 try Task.checkCancellation()
                 await writing.value
             }
+
             let alarming = Case("kv", "alarming", doc: "It fails with an alarm raised", needs: [.private]) { context in
                 var request = Etcdserverpb_AlarmRequest()
                 request.action = .activate
@@ -88,16 +94,20 @@ extension ConformanceTests {
                 let _: Etcdserverpb_AlarmResponse = try await context.call(Method(.alarm), request)
                 throw CaseFailure("half way")
             }
+
             let never = Case("kv", "never", doc: "It is not begun") { _ in throw CaseFailure("it was begun") }
+
             var options = RunOptions()
             options.target = Target(endpoints: server.target.endpoints)
             options.isExclusive = true
             let failed = try await Runner([alarming], options: options).run()
             #expect(failed.count("FAIL") == 1)
+
             // If the failed case had left its alarm raised, the next case could not grant a lease and would fail early.
             let running = Task { [options] in try await Runner([endless, never], options: options).run() }
             for await _ in reached {}
             running.cancel()
+
             #expect(try await running.value.results.isEmpty)
             let left = CaseContext(target: server.target, prefix: "", level: .v35)
             try await left.expectNothing()
@@ -111,13 +121,16 @@ extension ConformanceTests {
             let server = try await launcher.start()
             let context = CaseContext(target: server.target, prefix: "foreign/", level: .v35)
             try await context.put("data", "kept")
+
             var options = RunOptions()
             options.target = Target(endpoints: server.target.endpoints)
             options.selection.areas = ["kv", "txn", "lease"]
+
             let cases = try Suite.load(directory: ConformanceTests.casesDirectory).filter { !$0.isSlow }
             let report = try await Runner(cases, options: options).run()
             #expect(report.count("pass") > 50)
             #expect(report.results.contains { if case .skipped = $0.outcome { true } else { false } })
+
             let left = CaseContext(target: server.target, prefix: "", level: .v35)
             try await left.expectNothing(but: ["foreign/data"])
             await server.discard()
@@ -133,6 +146,7 @@ extension CaseContext {
             $0.rangeEnd = Data([0])
         }.kvs.map { String(decoding: $0.key, as: UTF8.self) }
         #expect(rows == keys)
+
         let leases: Etcdserverpb_LeaseLeasesResponse = try await call(
             Method(.leaseLeases), Etcdserverpb_LeaseLeasesRequest())
         #expect(leases.leases.isEmpty)

@@ -6,6 +6,7 @@ import Testing
 @testable import MartletConformance
 
 extension ConformanceTests {
+    /// A run does no harm to a store that other clients use.
     @Suite("a store that matters") struct SafetyTests {
         private static let shares = 4
         /// Only the soak runs all shares of the cases.
@@ -68,7 +69,8 @@ extension ConformanceTests {
                 .filter { Soak.isOn || !$0.isSlow }
             let report = try await runOnUsedStore(cases, isExclusive: share.isMultiple(of: 2))
 
-            #expect(report.stopReason == nil && report.count("pass") > 100)
+            #expect(report.stopReason == nil)
+            #expect(report.count("pass") > 100)
             let refused = report.results.filter { $0.outcome.message.contains("did not send") }
             #expect(refused.map(\.id) == [], "these cases lack `needs: private`")
             QuickRun.expectSuccess(report)
@@ -110,7 +112,8 @@ extension ConformanceTests {
 
                 try await write("[{put: {mine: a}}]", to: server)
                 let outcome = try await Runner([item], options: options).run().results[0].outcome
-                #expect(outcome.word == "skip" && outcome.message.contains("such as 'mine'"))
+                #expect(outcome.word == "skip")
+                #expect(outcome.message.contains("such as 'mine'"))
             }
         }
 
@@ -118,7 +121,8 @@ extension ConformanceTests {
         func nearlyFull() async throws {
             try await ConformanceTests.withMartlet(flags: ["--quota-backend-bytes=16777216"]) { _, options in
                 let report = try await Runner([ConformanceTests.makeCase("[{put: {a: a}}]")], options: options).run()
-                #expect(report.results.isEmpty && !report.isSuccess)
+                #expect(report.results.isEmpty)
+                #expect(!report.isSuccess)
                 #expect(report.stopReason?.contains("quota") == true)
             }
         }
@@ -134,7 +138,8 @@ extension ConformanceTests {
 
                     try await write("[{put: {mine: a}}]", to: used)
                     let outcome = try await Runner([item], options: options).run().results[0].outcome
-                    #expect(outcome.word == "skip" && outcome.message.contains("such as 'mine'"))
+                    #expect(outcome.word == "skip")
+                    #expect(outcome.message.contains("such as 'mine'"))
                 }
             }
         }

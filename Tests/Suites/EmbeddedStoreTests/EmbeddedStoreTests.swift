@@ -21,8 +21,10 @@ import Testing
         let folder = try TestDirectory("embedded")
         defer { folder.remove() }
         let options = EmbeddedOptions(storage: .directory(folder.path("data")))
+
         let first = try await ObjectStore.embedded(options)
         let created = try await create("a", in: first)
+
         let error = await #expect(throws: ObjectStoreError.self) { try await ObjectStore.embedded(options) }
         #expect(error?.code == .unavailable)
         await first.close()
@@ -30,14 +32,18 @@ import Testing
         let second = try await ObjectStore.embedded(options)
         #expect(try await second.objects(names).get("a", namespace: "default") == created)
         let stats = try await second.stats()
-        #expect(stats.usedBytes > 0 && stats.fileBytes >= stats.usedBytes && !stats.serverVersion.isEmpty)
+        #expect(stats.usedBytes > 0)
+        #expect(stats.fileBytes >= stats.usedBytes)
+        #expect(!stats.serverVersion.isEmpty)
         await second.close()
     }
 
     @Test("stores in memory do not see each other")
     func memory() async throws {
         let stores = [try await ObjectStore.embedded(), try await ObjectStore.embedded()]
+
         _ = try await create("a", in: stores[0])
+
         #expect(try await stores[0].objects(names).count() == 1)
         #expect(try await stores[1].objects(names).count() == 0)
         for store in stores { await store.close() }
@@ -47,6 +53,7 @@ import Testing
     func folder() async throws {
         let server = try await EmbeddedServer.start(EmbeddedOptions())
         #expect(FileManager.default.fileExists(atPath: server.directory))
+
         await server.stop()
         #expect(!FileManager.default.fileExists(atPath: server.directory))
     }
@@ -57,8 +64,10 @@ import Testing
         options.clientURLs = ["http://127.0.0.1:0"]
         let store = try await ObjectStore.embedded(options)
         let created = try await create("a", in: store)
+
         let other = try ObjectStore.remote(RemoteOptions(endpoints: store.endpoints))
         #expect(try await other.objects(names).get("a", namespace: "default") == created)
+
         await other.close()
         await store.close()
     }
@@ -69,7 +78,9 @@ import Testing
         let maps = store.objects(names)
         let watch = Task { for try await _ in maps.watch(from: 1) {} }
         try await Task.sleep(for: .milliseconds(50))
+
         await store.close()
+
         let ofCall = await #expect(throws: ObjectStoreError.self) { try await maps.count() }
         #expect(ofCall?.code == .cancelled)
         let ofWatch = await #expect(throws: ObjectStoreError.self) { try await watch.value }

@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import MartletTestSupport
 import ProgramOfRelease1
 import ProgramOfRelease2
@@ -63,13 +64,10 @@ import Testing
 
     @Test("the manual's Widget example is a whole file that runs")
     func widget() async throws {
-        let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "../..")
-        func text(_ path: String) throws -> String {
-            try String(contentsOf: root.appending(path: path), encoding: .utf8)
-        }
-        let source = try text("Tests/Support/Programs/ManualExamples/Widget.swift")
-        let manual = try text("Sources/Libraries/ResourceStore/Documentation.docc/Documentation.md")
+        let source = try Repository.text(of: "Tests/Support/Programs/ManualExamples/Widget.swift")
+        let manual = try Repository.text(of: "Sources/Libraries/ResourceStore/Documentation.docc/Documentation.md")
         #expect(manual.contains("```swift\n\(source)```"))
+
         let store = try await ObjectStore.embedded()
         #expect(try await growWidget(in: store).size == 5)
         await store.close()
@@ -77,12 +75,14 @@ import Testing
 
     @Test("the manual's example applies, compares and prunes the samples")
     func manifests() async throws {
-        let samples = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../manifests/samples").path
+        let samples = Repository.path("manifests/samples")
         let store = try await ObjectStore.embedded()
+
         let first = try await deploy([samples], to: store)
-        #expect(first.count >= 60 && first.allSatisfy { $0.action == .created })
+        #expect(first.count >= 60)
+        #expect(first.allSatisfy { $0.action == .created })
         #expect(try await deploy([samples], to: store) == [])
+
         let pruned = try await deploy([samples + "/30-shop.yaml"], to: store).filter { $0.action == .pruned }
         #expect(pruned.map(\.description) == ["configmap/web-config pruned"])
         await store.close()

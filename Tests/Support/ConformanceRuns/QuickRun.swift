@@ -1,11 +1,11 @@
 import Foundation
 package import MartletConformance
+import MartletRepository
 import Testing
 
 /// Runs the conformance suite inside a test, without its slow cases, and with a short model check.
 package enum QuickRun {
-    private static let casesDirectory = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized
-        .path
+    private static let casesDirectory = Repository.path("conformance/cases")
 
     /// Distributes the cases over several runs at the same time, each with its own servers. Returns the number of
     /// passed cases.
@@ -16,11 +16,13 @@ package enum QuickRun {
         let cases = try Suite.load(directory: casesDirectory).filter { !$0.isSlow && isIncluded($0) }
         let launcher = try ServerLauncher(command: program)
         defer { launcher.discard() }
+
         var options = RunOptions()
         options.launcher = launcher
         options.model.duration = .seconds(3)
         options.deviations = try Deviations(
             file: casesDirectory + "/../deviations.yaml", server: server)
+
         return try await withThrowingTaskGroup(of: RunReport.self) { [options] group in
             for run in 0..<runs {
                 // The cases of the model check stay together, so that it runs only once.
@@ -30,6 +32,7 @@ package enum QuickRun {
                 }.map(\.element)
                 group.addTask { try await Runner(dealt, options: options).run() }
             }
+
             var passed = 0
             for try await report in group {
                 expectSuccess(report)

@@ -112,7 +112,7 @@ struct WatchStart: Sendable {
     var watcher: String
     /// The requested first revision.
     var revision: Int64
-    /// The newest compaction that the member had certainly carried out before the watch began; 0 for none.
+    /// The newest compaction that the member had certainly applied before the watch began; 0 for none.
     var floor: Int64
     var end: UInt64
     var outcome: Outcome
@@ -174,8 +174,10 @@ final class History: Sendable {
             state.seen[revision] = min(time, state.seen[revision] ?? .max)
             state.newest = max(state.newest, revision)
             if !rows.isEmpty { state.rows[revision] = state.rows[revision] ?? rows }
+
             if let known = state.events[revision] {
-                if known != changes || !rows.isEmpty && state.rows[revision] != rows {
+                let rowsDiffer = !rows.isEmpty && state.rows[revision] != rows
+                if known != changes || rowsDiffer {
                     state.violations.append(
                         "revision \(revision): \(watcher) shows \(changes) \(rows), others \(known) "
                             + "\(state.rows[revision] ?? [])")
@@ -200,7 +202,7 @@ final class History: Sendable {
 }
 
 extension Operation {
-    /// The member's revision at the time of its answer.
+    /// The member's revision at the time of its response.
     var revision: Int64? {
         switch outcome {
         case .written(let revision), .unchanged(let revision, _), .read(let revision, _), .compacted(let revision):

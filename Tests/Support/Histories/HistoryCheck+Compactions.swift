@@ -18,6 +18,7 @@ extension HistoryCheck {
             case .written, .unchanged, .read, .tooOld, .refused: return nil
             }
         }
+
         for operation in operations {
             switch (operation.request, operation.outcome) {
             case (.readPast(_, _, let revision, _), .tooOld):
@@ -41,6 +42,7 @@ extension HistoryCheck {
             default: break
             }
         }
+
         for start in history.watchStarts { check(start, compactions) }
     }
 

@@ -13,10 +13,12 @@ extension HistoryCheck {
                 leaseEnds[revision] = lease
                 ends[lease] = ends[lease] ?? revision
             }
+
             for change in changes {
                 if let old = row(change.key, at: revision - 1), old.lease != 0 {
                     attached[old.lease]?.remove(change.key)
                 }
+
                 guard change.lease != 0 else { continue }
                 attached[change.lease, default: []].insert(change.key)
                 if let end = ends[change.lease] {
@@ -24,6 +26,7 @@ extension HistoryCheck {
                 }
             }
         }
+
         for (lease, keys) in attached where !keys.isEmpty {
             violations.append("\(keys.sorted()) are there, though lease \(lease) was not kept alive")
         }
@@ -45,11 +48,13 @@ extension HistoryCheck {
         for (lease, revision) in ends where !asked.contains(lease) {
             violations.append("revision \(revision) ends lease \(lease), which nobody asked for")
         }
+
         for (lease, steps) in Dictionary(grouping: history.leases, by: \.id) {
             var signs: [(time: UInt64, what: String)] = []
             if let revision = ends[lease], let time = firstSight(of: revision, evidence) {
                 signs.append((time, "its keys were gone at revision \(revision)"))
             }
+
             var revoked = UInt64.max
             for step in steps {
                 switch step.kind {
@@ -58,6 +63,7 @@ extension HistoryCheck {
                 case .asked, .alive: break
                 }
             }
+
             for sign in signs where sign.time < revoked {
                 for case .alive(let seconds) in steps.filter({ isAlive($0, at: sign.time) }).map(\.kind).prefix(1) {
                     violations.append("lease \(lease) of \(seconds) s ended before its time: \(sign.what)")
@@ -76,6 +82,7 @@ extension HistoryCheck {
     private func evidence() -> [(time: UInt64, revision: Int64)] {
         let answers = operations.compactMap { operation in operation.revision.map { (operation.end, $0) } }
         let watches = history.seen.filter { $0.value != .max }.map { ($0.value, $0.key) }
+
         var result: [(time: UInt64, revision: Int64)] = []
         for (time, revision) in (answers + watches).sorted(by: { $0.0 < $1.0 })
         where revision > result.last?.revision ?? 0 {
@@ -85,7 +92,8 @@ extension HistoryCheck {
     }
 
     private func firstSight(of revision: Int64, _ evidence: [(time: UInt64, revision: Int64)]) -> UInt64? {
-        var (low, high) = (0, evidence.count)
+        var low = 0
+        var high = evidence.count
         while low < high {
             let middle = (low + high) / 2
             if evidence[middle].revision < revision { low = middle + 1 } else { high = middle }

@@ -1,8 +1,8 @@
 /// Checks whether the recorded history is possible for a single store that executes one call at a time, each between
 /// its beginning and its end.
 ///
-/// The revisions make this simple. The watches give the order of all changes. Every answer names its revision, so it
-/// must agree with the changes up to that revision. An answer's revision must also not be older than a revision that
+/// The revisions make this simple. The watches give the order of all changes. Every response names its revision, so it
+/// must agree with the changes up to that revision. A response's revision must also not be older than a revision that
 /// any client had seen before the call began.
 struct HistoryCheck {
     let history: History
@@ -41,6 +41,7 @@ struct HistoryCheck {
                 violations.append("no watch showed revision \(revision)")
                 continue
             }
+
             for change in changes {
                 let old = states[change.key]?.last?.row
                 let row = change.value.map {
@@ -68,7 +69,9 @@ struct HistoryCheck {
 
     func row(_ key: String, at revision: Int64) -> Row? {
         guard let history = states[key] else { return nil }
-        var (low, high) = (0, history.count)
+
+        var low = 0
+        var high = history.count
         while low < high {
             let middle = (low + high) / 2
             if history[middle].revision <= revision { low = middle + 1 } else { high = middle }
@@ -89,6 +92,7 @@ struct HistoryCheck {
                 }
             }
         }
+
         var deletions: [Int64: String] = [:]
         var openDeletions: [String: Int] = [:]
         var sent: Set<String> = []
@@ -117,9 +121,12 @@ struct HistoryCheck {
             case .read, .readPast, .compact: break
             }
         }
+
         for (value, revision) in revisions where !sent.contains(value) {
             violations.append("revision \(revision) holds \(value), which nobody wrote")
         }
+
+        // A deletion that no client saw acknowledged needs the end of a lease, or a call with an unknown outcome.
         for (revision, changes) in events {
             if leaseEnds[revision] != nil { continue }
             for change in changes where change.value == nil && deletions[revision] == nil {
@@ -149,7 +156,7 @@ struct HistoryCheck {
         }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private mutating func checkAnswers() {
         for operation in operations {
@@ -184,6 +191,7 @@ struct HistoryCheck {
             end.map { end in
                 states.keys.filter { $0 >= first && $0 < end }.sorted().compactMap { row($0, at: revision) }
             } ?? row(first, at: revision).map { [$0] } ?? []
+
         if rows != expected {
             violations.append(
                 "a \(operation.isSerializable ? "serializable" : "linearizable") read by \(operation.member) at "
@@ -199,9 +207,11 @@ struct HistoryCheck {
         for (revision, changes) in events {
             for case let value? in changes.map(\.value) { revisions[value] = revision }
         }
+
         let ended = operations.compactMap { operation in
             observed(operation).map { (time: operation.end, revision: $0) }
         }.sorted { $0.time < $1.time }
+
         var place = 0
         var floor: Int64 = 1
         for operation in operations.sorted(by: { $0.begin < $1.begin }) {
@@ -209,6 +219,7 @@ struct HistoryCheck {
                 floor = max(floor, ended[place].revision)
                 place += 1
             }
+
             let own: Int64?
             let isWrite: Bool
             switch operation.outcome {
@@ -217,7 +228,9 @@ struct HistoryCheck {
             case .read, .unchanged, .compacted: (own, isWrite) = (observed(operation), false)
             case .tooOld, .refused: continue
             }
+
             guard let own else { continue }
+            // A write creates a revision, so its own must be newer than any known one.
             if own < floor || isWrite && own == floor {
                 violations.append(
                     "\(operation.request) by \(operation.member) belongs to revision \(own), though \(floor) was known "

@@ -35,6 +35,7 @@ struct WatchCursor {
                 throw Fault(description: "revision \(row.modRevision) where \(next) should come")
             }
         }
+
         let isProgress = response.events.isEmpty && !response.created && !response.canceled
         if isProgress, response.header.revision >= next {
             throw Fault(description: "progress to \(response.header.revision) before revision \(next) came")

@@ -40,7 +40,7 @@ extension ChaosClients {
         }
     }
 
-    /// Starts a watch near the compacted revision. The member must have applied the compaction: it has answered a
+    /// Starts a watch near the compacted revision. The member must have applied the compaction: it has served a
     /// linearizable read since the compaction, and has not restarted.
     private func probe(_ member: TestMember, floor: Int64, _ random: inout PRNG) async {
         let start = max(2, floor + Int64(random.next(in: 0..<60)) - 40)

@@ -107,7 +107,7 @@ extension ChaosClients {
             (member.name, try await Self.renew(id, client))
         }
 
-        // There was no answer. The next step shows whether the lease still exists.
+        // There was no response. The next step shows whether the lease still exists.
         guard let (member, seconds) = answer else { return true }
         note(id, since: begin, seconds > 0 ? .alive(seconds: seconds) : .missing("\(member) knows nothing of it"))
         return seconds > 0

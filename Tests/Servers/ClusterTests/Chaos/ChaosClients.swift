@@ -267,7 +267,8 @@ struct ChaosClients: Sendable {
         }
     }
 
-    /// Reads all keys, and watches the revisions up to `last` again, so that the history shows whether they have changed.
+    /// Reads all keys, and watches the revisions up to `last` again, so that the history shows whether they have
+    /// changed.
     func readAgain(at member: TestMember, through last: Int64) async throws {
         let all = Operation.Request.read(from: Self.prefix, upTo: Self.prefixEnd, isSerializable: false)
         guard case .read = await call(all, member.client, member) else { throw TestFailure("the last read has failed") }

@@ -3,8 +3,9 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
-    /// Clients write, read and watch while members are killed, suspended and cut off. The clients must see the history of a
-    /// single store. The simulator tests the same in simulated time. `ClusterSoak` does it for hours, with all faults.
+    /// Clients write, read and watch while members are killed, suspended and cut off. The clients must see the history
+    /// of a single store. The simulator tests the same in simulated time. `ClusterSoak` does it for hours, with all
+    /// faults.
     @Suite("chaos", .besideFew) struct Chaos {
         @Test("clients see the history of one store in spite of faults")
         func chaos() async throws {

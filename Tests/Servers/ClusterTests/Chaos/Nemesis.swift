@@ -95,7 +95,7 @@ struct Nemesis {
         timeline.append("\(Double(time.components.seconds) + Double(time.components.attoseconds) / 1e18): \(text)")
     }
 
-    /// Throws if a member has ended without being killed.
+    /// Throws if a member has exited without being killed.
     private func checkAlive() throws {
         for member in cluster.members where !member.isRunning {
             throw TestFailure("\(member.name) has ended by itself")
@@ -259,7 +259,7 @@ struct Nemesis {
                 _ = try await client.memberRemove(id: id)
                 return true
             } catch {
-                // An earlier attempt without an answer has removed the member.
+                // An earlier attempt without a response has removed the member.
                 return error.message == "etcdserver: member not found"
             }
         }
@@ -301,7 +301,7 @@ struct Nemesis {
         for member in cluster.members {
             try member.slowDisk?.reset()
             member.server.signal(SIGCONT)
-            // A member may have ended because it could not reach the others at its start.
+            // A member may have exited because it could not reach the others at its start.
             if !member.isRunning { try member.server.launch() }
         }
 

@@ -4,7 +4,7 @@ import MartletServerProcesses
 import MartletTestSupport
 import Testing
 
-/// The folder that `scripts/clients` fills.
+/// The directory that `scripts/clients` fills.
 let clientsFolder = Repository.path(".build/clients")
 let needsClients = ConditionTrait.needs("the clients in .build/clients") {
     FileManager.default.fileExists(atPath: clientsFolder)

@@ -7,7 +7,7 @@ import Testing
 
 /// Patroni with its PostgreSQL server.
 private struct DatabaseNode {
-    /// Runs a command in namespaces, so that one signal ends all its processes at once, like a machine failure. The
+    /// Runs a command in namespaces, so that one signal kills all its processes at once, like a machine failure. The
     /// user changes because PostgreSQL refuses to run as root.
     static let machine = [
         "unshare", "--map-user=65534", "--map-group=65534", "--ipc", "--pid", "--mount-proc", "--kill-child",

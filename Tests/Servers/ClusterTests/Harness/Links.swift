@@ -127,8 +127,8 @@ final class Links: Sendable {
         switch condition {
         case .broken: return channel.close()
         case .silent:
-            // The connecting member gets no answer to its handshake, because nothing is read. The connection is closed
-            // when the link opens.
+            // The connecting member gets no response to its handshake, because nothing is read. The connection is
+            // closed when the link opens.
             return channel.eventLoop.makeCompletedFuture {
                 try channel.pipeline.syncOperations.addHandler(ClosedWhenOpened())
             }

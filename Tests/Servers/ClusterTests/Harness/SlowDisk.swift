@@ -18,7 +18,7 @@ struct SlowDisk: Sendable {
 
     private let path: String
 
-    /// Creates the file with the delays inside a folder.
+    /// Creates the file with the delays inside a directory.
     init(in folder: TestDirectory) throws {
         path = folder.path("slow-disk")
         guard FileManager.default.createFile(atPath: path, contents: Data(count: 4096)) else {
@@ -50,7 +50,7 @@ struct SlowDisk: Sendable {
 
     /// Compiles the file `Tests/Support/Shims/NAME.c`, and returns the path of the library.
     static func build(_ name: String) async throws -> String {
-        // The folder is not removed, because processes that outlive this program may still load the library.
+        // The directory is not removed, because processes that outlive this program may still load the library.
         let folder = try TestDirectory(name)
         let source = Repository.path("Tests/Support/Shims/\(name).c")
         let library = folder.path("slow.so")

@@ -7,8 +7,8 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 
-/// A cluster of processes on loopback. Members can be added and removed while it runs. Each member's folder and log are
-/// kept until the cluster is discarded.
+/// A cluster of processes on loopback. Members can be added and removed while it runs. Each member's directory and log
+/// are kept until the cluster is discarded.
 final class TestCluster: Sendable {
     /// The shortest heartbeat interval and election timeout that still give reliable elections on a busy machine.
     static let heartbeatMilliseconds = 50
@@ -35,7 +35,7 @@ final class TestCluster: Sendable {
         var nextName = 1
     }
 
-    /// Prepares the founding members; `launchAll` starts them.
+    /// Prepares the initial members; `launchAll` starts them.
     ///
     /// - Parameters:
     ///   - extra: arguments for every member.
@@ -156,7 +156,7 @@ final class TestCluster: Sendable {
         return member
     }
 
-    /// Forgets a member that was removed from the cluster and ends its process.
+    /// Forgets a member that was removed from the cluster and kills its process.
     func forget(_ member: TestMember) async {
         state.withLockedValue { state in state.members.removeAll { $0 === member } }
         await member.server.killHard()
@@ -204,7 +204,7 @@ final class TestCluster: Sendable {
                 (await member.status())?.header.revision ?? 0 >= revision
             }
 
-            // A compaction changes the hash, and members carry it out at different times.
+            // A compaction changes the hash, and members run it at different times.
             try await eventually("\(member.name) has compacted as far as \(leader.name)", within: limit) {
                 guard let one = try? await leader.client.hashKV(revision: revision),
                     let other = try? await member.client.hashKV(revision: revision),
@@ -224,13 +224,13 @@ final class TestCluster: Sendable {
         state.withLockedValue { $0.all }.map { "\($0.name): \($0.server.logTail)" }.joined(separator: "\n")
     }
 
-    /// Ends all processes and removes their files.
+    /// Kills all processes and removes their files.
     func discard() async {
         await stop()
         for member in state.withLockedValue({ $0.all }) { member.server.folder.remove() }
     }
 
-    /// Ends all processes; the files stay.
+    /// Kills all processes; the files stay.
     func stop() async {
         for member in state.withLockedValue({ $0.all }) {
             await member.close()
@@ -242,7 +242,7 @@ final class TestCluster: Sendable {
     }
 }
 
-/// Runs `body` with a cluster that serves, and ends all processes afterwards. If `body` fails, the files stay, and
+/// Runs `body` with a cluster that serves, and kills all processes afterwards. If `body` fails, the files stay, and
 /// their paths are printed.
 func withCluster<T: Sendable>(
     _ size: Int, _ extra: [String] = [], peerScheme: String = "http", hasLinks: Bool = false, hasDisks: Bool = false,

@@ -11,7 +11,7 @@ struct TestDisk: Sendable {
     let directory: String
     private let image: String
 
-    /// Creates the file system inside a folder and mounts it.
+    /// Creates the file system inside a directory and mounts it.
     init(in folder: TestDirectory) async throws {
         image = folder.path("image")
         directory = folder.path("disk")
@@ -40,8 +40,8 @@ struct TestDisk: Sendable {
     /// Frees the space that `fill` took.
     func relieve() async throws { try await Self.run("rm -f \"$0/ballast\"", directory) }
 
-    /// Unmounts the disk, whose processes must have ended. If this fails, the guardian unmounts the disk when the
-    /// program ends.
+    /// Unmounts the disk, whose processes must have exited. If this fails, the guardian unmounts the disk when the
+    /// program exits.
     func unmount() async {
         guard (try? await Self.run("fsfreeze -u \"$0\" 2> /dev/null; umount \"$0\"", directory)) != nil else { return }
         Guardian.shared.forget(mount: directory)

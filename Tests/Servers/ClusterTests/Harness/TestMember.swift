@@ -21,7 +21,7 @@ final class TestMember: Sendable {
     let arguments: [String]
     /// A client for this member alone. Its calls end within 30 s.
     let client: EtcdClient
-    /// A client with a short time limit, for a member that may not answer.
+    /// A client with a short time limit, for a member that may not respond.
     private let probe: EtcdClient
 
     init(
@@ -40,7 +40,7 @@ final class TestMember: Sendable {
     var dataDirectory: String { (disk?.directory ?? server.folder.root) + "/data" }
     var isRunning: Bool { server.isRunning }
 
-    /// The member's status; nil if it does not answer within a second.
+    /// The member's status; nil if it does not respond within a second.
     func status() async -> Etcdserverpb_StatusResponse? { try? await probe.status() }
 
     /// The member's ID. The member must be running.
@@ -49,7 +49,7 @@ final class TestMember: Sendable {
     /// The member's ID in etcdctl's format.
     func hexID() async throws -> String { String(try await id(), radix: 16) }
 
-    /// Waits until the member answers, with or without a leader.
+    /// Waits until the member responds, with or without a leader.
     func waitUntilAnswering(within limit: Duration = .seconds(60)) async throws {
         try await eventually("\(name) answers", within: limit) {
             guard isRunning else { throw TestFailure("\(name) ended while starting\n\(server.logTail)") }

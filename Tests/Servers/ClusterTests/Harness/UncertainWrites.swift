@@ -2,8 +2,8 @@ import MartletClient
 import MartletEtcdAPI
 import MartletTransport
 
-/// Makes a write, and repeats it if an election has interrupted it. A write that fails under one leader is an error: the
-/// cluster has lost it. Only for writes that may be executed twice, and only inside `withCluster`.
+/// Makes a write, and repeats it if an election has interrupted it. A write that fails under one leader is an error:
+/// the cluster has lost it. Only for writes that may be executed twice, and only inside `withCluster`.
 @discardableResult
 func surely<T: Sendable>(
     isolation: isolated (any Actor)? = #isolation, _ write: () async throws -> T

@@ -30,7 +30,7 @@ extension ClusterTests {
                 }
                 try await single.client.put("new", "1")
 
-                // With a leader, the old cluster lives, and the founding was a mistake.
+                // With a leader, the old cluster lives, and creating a new one was a mistake.
                 try cluster[1].server.launch()
                 #expect(await single.server.waitForEnd(within: .seconds(60)) == 1)
                 #expect(single.server.logText.contains("which gives up all writes to the new cluster"))
@@ -128,7 +128,7 @@ extension ClusterTests {
 
             try await restored.lines(
                 "snapshot restore \(restored.path("backup")) --data-dir \(restored.data) --replace")
-            // The second start knows the new founding.
+            // The second start knows that the cluster was created anew.
             for _ in 0..<2 {
                 restored.kill()
                 try await restored.start("--join", token)

@@ -137,7 +137,7 @@ extension ClusterTests {
                 try await first.server.waitForLog("--force-new-cluster is ignored", "other members may run")
                 #expect(try await first.findings().contains("force-ignored"))
 
-                // The marker of the last force is lost with the log's folder.
+                // The marker of the last force is lost with the log's directory.
                 await first.server.terminate()
                 try files.removeItem(atPath: first.dataDirectory + "/member/wal")
                 try first.server.launch(["--force-new-cluster"])

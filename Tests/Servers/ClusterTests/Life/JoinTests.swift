@@ -4,7 +4,7 @@ import MartletTestSupport
 import Testing
 
 extension ClusterTests {
-    /// Clusters that are founded with `--cluster-init` and grow with `--join`.
+    /// Clusters that are created with `--cluster-init` and grow with `--join`.
     @Suite("A CA of the cluster's own") struct Join {
         @Test("a member with data grows to three under writes, restarts, and replaces a lost member")
         func growth() async throws {
@@ -104,7 +104,7 @@ extension ClusterTests {
             #expect(try await a.run("member add c --peer-urls \(c.peerURL)").errors.contains("token create"))
             #expect(try await a.lines("member list") == members)
 
-            // Another cluster answers at the token's address.
+            // Another cluster responds at the token's address.
             for host in [a, b] { host.kill() }
             try FileManager.default.removeItem(atPath: a.data + "/member")
             #expect(try await a.refusal("--cluster-init").contains("has lost its member"))
@@ -141,7 +141,7 @@ extension ClusterTests {
             #expect(try await a.call(members, root: "peer-ca.crt", as: api).exitStatus != 0)
             #expect(try await a.call(members, root: "peer-ca.crt", as: nil).output.contains("grpc-status: 7"))
 
-            // A stream is refused at its headers. curl prints no answer that arrives before it has sent its body.
+            // A stream is refused at its headers. curl prints no response that arrives before it has sent its body.
             _ = try await a.call(a.peerURL + "/martlet.Peer/Probe", root: "peer-ca.crt", as: nil)
             try await eventually("the stream is refused") { a.log.contains("the caller has no certificate") }
             a.remove()
@@ -164,7 +164,7 @@ extension ClusterTests {
             try await eventually("all are renewed") { zip(files, before).allSatisfy { Shell.read($0) != $1 } }
 
             for host in [a, b] { try host.setClock(daysAhead: 400) }
-            // TLS looks at its files once in a second.
+            // TLS checks its files once a second.
             try await eventually("the new certificates serve") { try await b.run("put k 1").exitStatus == 0 }
 
             for host in [a, b] {

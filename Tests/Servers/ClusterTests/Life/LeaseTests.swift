@@ -54,7 +54,7 @@ extension ClusterTests {
             }
         }
 
-        /// The leader hangs, but its connections stay open. Another member becomes the leader and answers.
+        /// The leader hangs, but its connections stay open. Another member becomes the leader and responds.
         @Test("a lease is kept alive through a follower whose leader hangs")
         func keepAliveWhileTheLeaderHangs() async throws {
             try await withCluster(3) { cluster in

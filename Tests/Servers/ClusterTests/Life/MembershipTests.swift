@@ -54,7 +54,7 @@ extension ClusterTests {
                 try await checkLearner(newcomer, in: cluster)
 
                 try await eventually("the learner is promoted") {
-                    // An earlier attempt without an answer may have promoted the member.
+                    // An earlier attempt without a response may have promoted the member.
                     ["", "etcdserver: can only promote a learner member"].contains(
                         try await cluster[1].etcdctlError("member promote \(hex)"))
                 }
@@ -243,7 +243,7 @@ extension ClusterTests {
                     let add = request
                     var id: UInt64 = 0
 
-                    // Members count as healthy after five seconds. An attempt without an answer may have succeeded.
+                    // Members count as healthy after five seconds. An attempt without a response may have succeeded.
                     try await eventually("the learner is added") {
                         let error = await failure { id = try await client.memberAdd(add).member.id }
                         guard error?.message == "etcdserver: Peer URLs already exists" else { return error == nil }
@@ -295,7 +295,7 @@ extension ClusterTests {
 
 extension TestCluster {
     /// Adds a member with etcdctl. Repeats the command, because members only count as healthy after five seconds, and
-    /// an attempt without an answer may have succeeded.
+    /// an attempt without a response may have succeeded.
     func add(_ newcomer: TestMember, through member: TestMember, isLearner: Bool = false) async throws {
         let line = "member add \(newcomer.name) --peer-urls=\(newcomer.peerURL)" + (isLearner ? " --learner" : "")
         try await eventually("\(newcomer.name) is added") {

@@ -102,7 +102,7 @@ extension ClusterTests {
 
                 let watch = channel.watch(requiringLeader: true)
                 async let range = channel.range("k", requiringLeader: true)
-                // Calls of one connection arrive in order, so the member has the watch after this answer.
+                // Calls of one connection arrive in order, so the member has the watch after this response.
                 _ = try await channel.range("k", requiringLeader: false).get()
 
                 followers[1].server.signal(SIGCONT)

@@ -7,7 +7,7 @@ import MartletTransport
 import Testing
 
 extension ClusterTests {
-    /// The state of a member, and its answers to clients, from its start until it has joined.
+    /// The state of a member, and its responses to clients, from its start until it has joined.
     @Suite("readiness") struct Readiness {
         private static let readyLine = "ready to serve client requests"
 

@@ -29,7 +29,7 @@ extension ClusterTests {
             #expect(member.server.logText.split(separator: "\n").last?.contains(reason) == true)
         }
 
-        /// Makes an HTTP/1.1 request on a connection that stays open, and returns the first part of the answer.
+        /// Makes an HTTP/1.1 request on a connection that stays open, and returns the first part of the response.
         private func get(_ path: String, on socket: RawSocket) async throws -> String {
             try await onThread {
                 try socket.send(Array("GET \(path) HTTP/1.1\r\nhost: localhost\r\n\r\n".utf8))
