@@ -172,8 +172,8 @@ struct HistoryCheck {
                 let state = row(change.key, at: revision)
                 if rows != (state.map { [$0] } ?? []) || (state?.modRevision ?? 0) == expected {
                     violations.append(
-                        "a swap of \(change.key) from \(expected) was refused at \(revision) with \(rows), the state is "
-                            + "\(state.map { "\($0)" } ?? "nothing")")
+                        "a swap of \(change.key) from \(expected) was refused at \(revision) with \(rows), "
+                            + "the state is \(state.map { "\($0)" } ?? "nothing")")
                 }
             case (.delete(let key), .unchanged(let revision, _)):
                 if row(key, at: revision) != nil {

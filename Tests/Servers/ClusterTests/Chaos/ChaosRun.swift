@@ -83,9 +83,9 @@ struct ChaosRun {
         }
 
         print(
-            "chaos: \(members) members, seed \(seed): \(nemesis.timeline.count) faults, \(history.operations.count) calls, "
-                + "\(history.answeredCount) answered, \(last) revisions; \(ChaosTally(history)); links: \(linkFaults(nemesis))"
-        )
+            "chaos: \(members) members, seed \(seed): \(nemesis.timeline.count) faults, "
+                + "\(history.operations.count) calls, \(history.answeredCount) answered, \(last) revisions; "
+                + "\(ChaosTally(history)); links: \(linkFaults(nemesis))")
         #expect(nemesis.missing.isEmpty, "seed \(seed): these faults met no traffic")
     }
 
