@@ -402,8 +402,9 @@ let package = Package(
         tests(
             "HostTests", in: "Computing",
             [
-                "MartletBackups", "MartletDiagnosis", "MartletDoctor", "MartletHost", "MartletHostPlans", "MartletKine",
-                "MartletPrimitives", "MartletRestore", "MartletStateMachine",
+                "MartletBackups", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor", "MartletHost",
+                "MartletHostPlans", "MartletKine", "MartletPrimitives", "MartletRestore", "MartletStateMachine",
+                "MartletToolSupport",
             ]),
         tests(
             "BackupCoreTests", in: "Computing",
@@ -490,13 +491,13 @@ let package = Package(
                 "ProgramOfRelease2", "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ProgramOfRelease7",
                 "ProgramOfRelease8", "ResourceStore",
             ]),
+        tests("RepositoryTests", in: "Units", ["MartletRepository"]),
         tests(
             "ClientTests", in: "Units",
             [
                 "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor",
-                "MartletEtcdAPI", "MartletHost", "MartletPrimitives", "MartletRepository", "MartletRestore",
-                "MartletToolSupport", "MartletTransport", "MartletUndelete", "RemoteStore", "martletctl", arguments,
-                protobuf,
+                "MartletEtcdAPI", "MartletHost", "MartletPrimitives", "MartletRepository", "MartletToolSupport",
+                "MartletTransport", "MartletUndelete", "RemoteStore", "martletctl", arguments, protobuf,
             ]),
         tests(
             "BenchTests", in: "Units",

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MartletDoctor
 
+/// Tests the doctor's finding about controllers that run without an election.
 @Suite struct ElectionCheckTests {
     private let root = FakeRoot()
 

@@ -1,6 +1,6 @@
 import Foundation
 
-/// A folder that stands for the root of a host's file system.
+/// A directory that stands for the root of a host's file system.
 final class FakeRoot {
     let path = NSTemporaryDirectory() + "host-\(UUID())"
 

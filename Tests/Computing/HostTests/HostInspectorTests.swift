@@ -17,12 +17,16 @@ import Testing
         try root.install()
         try root.write("/etc/default/k3s", "K3S_TOKEN=of-default\n")
         #expect(try k3s().handMadeSecret == "of-default")
+
         try root.write("/etc/systemd/system/k3s.service.env", "K3S_TOKEN='K10ab::server:of env'\n")
         #expect(try k3s().handMadeSecret == "of env")
+
         try root.write("/etc/rancher/k3s/config.yaml", "token: of-file\r\n")
         #expect(try k3s().handMadeSecret == "of-file")
+
         try root.install(k3sFlags: "'-t' 'of-flag'")
         #expect(try k3s().handMadeSecret == "of-flag")
+
         try root.write("/etc/default/k3s", "K3S_TOKEN_FILE=/token\n")
         try root.write("/token", "of-token-file\n")
         #expect(try k3s().handMadeSecret == "of-token-file")
@@ -32,7 +36,9 @@ import Testing
         try root.install()
         try root.write(HostFile.k3sDropIn.rawValue, HostFile.k3sDropIn.fixedText)
         try root.write(HostPath.k3sTokenLink, "K3S_TOKEN=ours\n")
-        #expect(try k3s().setting("token")?.value == "ours" && k3s().handMadeSecret == nil)
+
+        #expect(try k3s().setting("token")?.value == "ours")
+        #expect(try k3s().handMadeSecret == nil)
     }
 
     @Test func thePathsFollowConfigAndDataDir() throws {
@@ -42,10 +48,15 @@ import Testing
         try root.write("/etc/lab/k3s.yaml.d/martlet-tls.yaml", HostFile.k3sTLS.fixedText)
         try root.write("/etc/rancher/k3s/config.yaml", "data-dir: /unread\n")
         try root.write("/mnt/ssd/k3s/server/token", "K10ab::server:secret\n")
+
         let host = try HostInspector.files(root: root.path)
-        #expect(host.layout.sqlite == "/mnt/ssd/k3s/server/db/state.db" && host.k3s.token == "secret")
-        #expect(host.isK3sAttached && host.k3s.endpoints == ["https://localhost:2379"])
-        #expect(host.k3s.setting("disable-agent")?.value == "true" && host.k3s.list("node-ip") == ["10.0.0.7"])
+
+        #expect(host.layout.sqlite == "/mnt/ssd/k3s/server/db/state.db")
+        #expect(host.k3s.token == "secret")
+        #expect(host.isK3sAttached)
+        #expect(host.k3s.endpoints == ["https://localhost:2379"])
+        #expect(host.k3s.setting("disable-agent")?.value == "true")
+        #expect(host.k3s.list("node-ip") == ["10.0.0.7"])
     }
 
     @Test func aLaterListReplacesAnEarlierUnlessItAdds() throws {
@@ -54,8 +65,10 @@ import Testing
         try root.write("/etc/rancher/k3s/config.yaml.d/1.yaml", "disable: b\n")
         try root.write("/etc/rancher/k3s/config.yaml.d/2.yaml", "disable+:\n  - c\n")
         #expect(try k3s().list("disable") == ["b", "c", "d"])
+
         try root.write("/etc/rancher/k3s/config.yaml.d/2.yaml", "disable+: c\nnode-name: pi\ndisable+: [e]\n")
         #expect(try k3s().list("disable") == ["b", "c", "e", "d"])
+
         try root.write("/etc/rancher/k3s/config.yaml.d/2.yaml", "disable+: c\ndisable: f\ndisable+: e\n")
         #expect(try k3s().list("disable") == ["f", "e", "d"])
     }
@@ -64,6 +77,7 @@ import Testing
         try root.install()
         try root.write("/etc/systemd/system/k3s.service", "ExecStart=/usr/local/bin/k3s agent\n")
         #expect(try HostInspector.files(root: root.path).installed == [.martlet, .k3sAgent])
+
         let unit = root.path + "/etc/systemd/system/k3s.service"
         try FileManager.default.removeItem(atPath: unit)
         try FileManager.default.createSymbolicLink(atPath: unit, withDestinationPath: "/dev/null")
@@ -77,9 +91,12 @@ import Testing
         try root.write("/etc/rancher/k3s/config.yaml", "cluster-init: true\ndatastore-endpoint: mysql://u:pw@db\n")
         let visit = SetupCheck(OwnHost(root: root.path))
         #expect(visit.obstacle == nil)
+
         try root.write("/etc/rancher/k3s/config.yaml.d/z.yaml", "datastore-endpoint: mysql://u:pw@db\n")
         let problem = try #require(visit.obstacle).problem
-        #expect(problem.contains("z.yaml sets datastore-endpoint") && !problem.contains("pw"))
+        #expect(problem.contains("z.yaml sets datastore-endpoint"))
+        #expect(!problem.contains("pw"))
+
         try root.write("/etc/rancher/k3s/config.yaml.d/z.yaml", "a: [\n")
         #expect(visit.obstacle?.problem.contains("k3s cannot read") == true)
     }
@@ -89,9 +106,11 @@ import Testing
         try root.write(HostRecord.path, "BACKUP_TO=/mnt/nas/old\n")
         try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/old\n")
         #expect(SetupCheck.editedBackups(of: try HostInspector.files(root: root.path)) == nil)
+
         try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/new\n")
         let host = try HostInspector.files(root: root.path)
-        #expect(host.backupLocation == "/mnt/nas/new" && OwnHost(root: root.path).backupLocation == "/mnt/nas/new")
+        #expect(host.backupLocation == "/mnt/nas/new")
+        #expect(OwnHost(root: root.path).backupLocation == "/mnt/nas/new")
         #expect(SetupCheck.editedBackups(of: host)?.command == "martletctl setup")
     }
 
@@ -100,6 +119,7 @@ import Testing
         host.keys[.identity] = [RecoveryFile.Key(secret: "secret", recipient: "age1own")]
         host.files[.settings] = "ETCD_BACKUP_RECIPIENT=age1other,age1own\n"
         #expect(SetupCheck.editedBackups(of: host) == nil)
+
         host.handMade = [("/etc/default/martlet", Settings(text: "ETCD_BACKUP_RECIPIENT=age1other\n"))]
         #expect(SetupCheck.editedBackups(of: host)?.command == "martletctl setup --key FILE")
     }
@@ -107,10 +127,11 @@ import Testing
     @Test func anUnfinishedCommandIsTheOneFindingAndHoldsTheHeartbeatBack() throws {
         try root.write(HostFile.unfinished.rawValue, Unfinished.leaving.text)
         var verdict = Verdict(findings: [Finding(.critical, .unreachable, "", why: "", remedy: "", command: "other")])
+
         SetupCheck(OwnHost(root: root.path)).run(&verdict)
-        #expect(
-            verdict.findings.map(\.command) == ["martletctl leave"]
-                && verdict.findings.allSatisfy(NotificationLedger.needsNotification))
+
+        #expect(verdict.findings.map(\.command) == ["martletctl leave"])
+        #expect(verdict.findings.allSatisfy { NotificationLedger.needsNotification($0) })
     }
 
     @Test func theAdviceOnAHostWithoutAStoreFollowsItsState() throws {
@@ -121,11 +142,16 @@ import Testing
             #expect(own.isUnused)
             return SetupCheck.withoutStore(own.state.holder, hasRunK3s: true)
         }
+
         try root.write(layout.sqlite)
         try root.write(HostFile.k3sSQLite.rawValue, HostFile.k3sSQLite.fixedText)
-        #expect(finding().severity == .warning && finding().consequence.contains("in SQLite"))
+        #expect(finding().severity == .warning)
+        #expect(finding().consequence.contains("in SQLite"))
+
         _ = try KineBlock.place(at: root.path + layout.sqlite)
-        #expect(finding().command == "martletctl join CODE" && !finding().remedy.contains("--afresh"))
+        #expect(finding().command == "martletctl join CODE")
+        #expect(!finding().remedy.contains("--afresh"))
+
         try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
         #expect(!OwnHost(root: root.path).isUnused)
     }
@@ -136,6 +162,7 @@ import Testing
         host.files[.metricsSocket] = "[Socket]\nListenStream=127.0.0.1:2381\nListenStream=[fd00::1]:2381\n"
         #expect(SetupCheck.metricsPort(of: host, isListening: true) == nil)
         #expect(SetupCheck.metricsPort(of: host, isListening: false)?.command.hasPrefix("systemctl restart") == true)
+
         host.addresses = ["10.0.0.9"]
         #expect(SetupCheck.metricsPort(of: host, isListening: true)?.command == "martletctl setup")
     }
@@ -162,13 +189,17 @@ import Testing
 
     @Test func aDeadNodeIsDown() throws {
         func field(_ number: UInt8, _ bytes: [UInt8]) -> [UInt8] { [number << 3 | 2, UInt8(bytes.count)] + bytes }
+
         for (ready, isDown) in [("True", false), ("Unknown", true)] {
             let json = #"{"metadata":{"name":"a"},"status":{"conditions":[{"type":"Ready","status":"\#(ready)"}]}}"#
             let label = field(11, field(1, Array("node-role.kubernetes.io/control-plane".utf8)) + field(2, []))
             let condition = field(4, field(1, Array("Ready".utf8)) + field(2, Array(ready.utf8)))
             let protobuf = Array("k8s\0".utf8) + field(2, field(1, label) + field(3, condition))
-            #expect(StoredNode(Array(json.utf8))?.isDown == isDown && StoredNode(Array(json.utf8))?.isServer == false)
-            #expect(StoredNode(protobuf)?.isDown == isDown && StoredNode(protobuf)?.isServer == true)
+
+            #expect(StoredNode(Array(json.utf8))?.isDown == isDown)
+            #expect(StoredNode(Array(json.utf8))?.isServer == false)
+            #expect(StoredNode(protobuf)?.isDown == isDown)
+            #expect(StoredNode(protobuf)?.isServer == true)
         }
     }
 }

@@ -10,6 +10,7 @@ import Testing
 
     @Test func sqliteRefusesItWithTheRemedy() throws {
         #expect(try KineBlock.place(at: path) == nil)
+
         let error = #expect(throws: (any Error).self) {
             try SQLiteReader(path: path, hasLog: false).number("SELECT COUNT(*) FROM kine")
         }
@@ -20,9 +21,13 @@ import Testing
         try root.write("/db/state.db", "data")
         try root.write("/db/state.db-wal", "log")
         try KineBlock.lift(at: path)
+
         let kept = try #require(try KineBlock.place(at: path))
         #expect(try FileManager.default.contentsOfDirectory(atPath: kept).sorted() == ["state.db", "state.db-wal"])
-        #expect(try KineBlock.isBlock(path) && KineBlock.place(at: path) == nil)
+
+        #expect(KineBlock.isBlock(path))
+        #expect(try KineBlock.place(at: path) == nil)
+
         try KineBlock.lift(at: path)
         #expect(!FileManager.default.fileExists(atPath: path))
     }

@@ -23,17 +23,22 @@ import Testing
         #expect(rules("", fstab: Self.listed) == ["backup-on-card"])
         #expect(rules("", known: "/mnt/my nas") == ["backup-on-card"])
         #expect(rules("", fstab: "nas:/other /mnt/my nfs\n/dev/sda2 none swap\n/dev/mmcblk0p2 / ext4") == [])
+
         let automatic = "30 21 0:40 / /mnt/my\\040nas rw - autofs systemd-1 rw\n"
         let deeper = "30 21 0:40 / /mnt/my\\040nas/martlet rw - cifs //nas/share rw\n"
         for mounted in [Self.nfs, automatic, deeper] {
             #expect(rules(mounted, fstab: Self.listed, known: "/mnt/my nas", members: 3) == [])
         }
+
         #expect(rules("30 21 0:40 / /mnt rw - nfs4 nas:/ rw\n", known: "/mnt/my nas") == [])
     }
 
     @Test("only a cluster is told that a disk of its own host has a part of the backups")
     func split() {
         let stick = "30 21 8:1 / /mnt/my\\040nas rw - ext4 /dev/sda1 rw\n"
-        for mounted in ["", stick] { #expect(rules(mounted, members: 3) == ["backup-split"] && rules(mounted) == []) }
+        for mounted in ["", stick] {
+            #expect(rules(mounted, members: 3) == ["backup-split"])
+            #expect(rules(mounted) == [])
+        }
     }
 }

@@ -31,10 +31,12 @@ import Testing
         try link("/server/tls/named", to: "/letsencrypt")
         try link("/server/tls/unnamed", to: "/letsencrypt")
         let before = try files()
+
         let aside = try MovedFiles(
             server: server, names: K3sServerFiles.ofCluster + K3sServerFiles.tokens,
             kept: ["tls/oidc/ca.crt", "cred/mine.yaml", "tls/named/cert.pem"],
             mounts: ["/db", "/db/snapshots"].map { HostFiles.resolved(server + $0) })
+
         #expect(
             try files() == [
                 "letsencrypt/cert.pem", "server.before.TIME/tls/oidc/other", "server.before.TIME/tls/server-ca.crt",
@@ -44,9 +46,11 @@ import Testing
                 "server/tls/oidc/ca.crt", "ssd/cred.before.TIME/passwd", "ssd/cred/mine.yaml",
             ])
         #expect(aside.targets.count == 3)
+
         for path in ["/server/db/state.db", "/server/tls/new"] { try root.write(path, "unused") }
         try aside.undo()
-        #expect(try files() == before && HostFiles.read(server + "/db/state.db") == "x")
+        #expect(try files() == before)
+        #expect(try HostFiles.read(server + "/db/state.db") == "x")
         #expect(aside.targets.allSatisfy { !HostFiles.exists($0) })
     }
 
@@ -54,8 +58,10 @@ import Testing
     func etcd(mount: String) throws {
         try root.write("/server/db/etcd/member/wal/0.wal")
         try root.write("/server/db/state.db")
+
         _ = try MovedFiles(
             server: server, directory: "db", names: ["etcd"], mounts: [HostFiles.resolved(server + mount)])
+
         let places = [
             "": "db.before.TIME/etcd", "/db": "db/martlet.before.TIME/etcd", "/db/etcd": "db/etcd/martlet.before.TIME",
         ]

@@ -26,13 +26,15 @@ import Testing
         func search(history: UInt64, revision: Int64) -> [Line] {
             NewerBackups(settings: settings, identities: [], history: history, revision: revision).search()
         }
+
         #expect(search(history: 7, revision: 40).map(\.topic) == ["backups"])
 
         let end = BackupMoment(entry: EntryID(term: Term(1), index: LogIndex(60)), revision: 50, seconds: 1_700_000_000)
         try root.write("/" + BackupName(history: 7, end: end, milliseconds: 0).text)
 
         let warning = try #require(search(history: 7, revision: 40).first)
-        #expect(warning.topic == "warning" && warning.text.contains("revision 50 of 2023-11-14T22:13:20Z"))
+        #expect(warning.topic == "warning")
+        #expect(warning.text.contains("revision 50 of 2023-11-14T22:13:20Z"))
         #expect(search(history: 7, revision: 50).isEmpty)
         #expect(search(history: 8, revision: 40).isEmpty)
     }
@@ -48,6 +50,7 @@ import Testing
             return try BackupInspector.requestBeforeUpgrade(
                 RestoreRequest(), newest: newest, records: [record], on: host)
         }
+
         let exact = K3sUpgrade(from: "v1.35.2+k3s1", to: "v1.36.1+k3s1", revision: 9)
         let late = K3sUpgrade(from: "v1.35.2+k3s1", to: "v1.36.1+k3s1", revision: 9, installedSeconds: 1_700_000_000)
 

@@ -8,7 +8,7 @@ import Testing
 @testable import MartletHost
 @testable import MartletRestore
 
-/// The record of a server: what it takes from a host, who can make one, and what it says of the Secrets.
+/// The saved server settings: what they take from a host, who can create them, and what they say of the Secrets.
 @Suite struct ServerRecordTests {
     private let root = FakeRoot()
 
@@ -29,6 +29,7 @@ import Testing
             HostPath.k3sSettings,
             "kube-apiserver-arg: [admission-control-config-file=/etc/psa.yaml, audit-log-path=/audit.log]\nhook: /hook\n"
         )
+
         try root.write("/etc/psa.yaml", "plugins: [{path: /etc/inner.yaml}]")
         try root.write(HostPath.k3sRegistries, "configs: {lab: {tls: {ca_file: \"/etc/lab.crt\"}}}")
         try root.write("/hook", "#!/bin/sh\n")
@@ -37,6 +38,7 @@ import Testing
         for name in ["coredns.yaml", "metrics-server/a.yaml", "traefik.yaml.skip", "own/app.yaml"] {
             try root.write("\(manifests)/\(name)", "x")
         }
+
         let record = try record()
         #expect(
             record.files.map { "\($0.role) \($0.path)" } == [
@@ -44,17 +46,20 @@ import Testing
                 "registry /etc/lab.crt", "manifest traefik.yaml.skip", "machine /etc/kubelet.yaml",
                 "manifest own/app.yaml",
             ])
-        #expect(record.leftOut == ["/hook", manifests + "/huge.yaml"] && record.tokens == ["secret"])
+        #expect(record.leftOut == ["/hook", manifests + "/huge.yaml"])
+        #expect(record.tokens == ["secret"])
         #expect(record.settings.keys.sorted() == ["hook", "kube-apiserver-arg", "kubelet-arg", "service-cidr"])
         #expect(try self.record() == record)
 
         var check = ServerCheck(host: try HostInspector.files(root: root.path), records: [record])
         #expect(check.findings.map(\.rule) == ["server-record-incomplete"])
+
         var other = record
         other.name = "another"
         other.settings["node-ip"] = ["10.0.0.9"]
         check.records = [other]
         #expect(check.findings.isEmpty)
+
         check.records[0].settings["service-cidr"] = nil
         check.hasSavedToken = false
         #expect(check.findings.map(\.severity) == [.critical, .warning])
@@ -72,8 +77,10 @@ import Testing
 
         #expect(try findings("--secrets-encryption --cluster-cidr 10.244.0.0/16 --disable traefik").isEmpty)
         #expect(try findings("--cluster-cidr 10.244.0.0/16").map(\.severity) == [.critical])
+
         let network = try #require(try findings("--secrets-encryption").first)
-        #expect(network.severity == .warning && network.problem.contains("cluster-cidr was 10.244.0.0/16"))
+        #expect(network.severity == .warning)
+        #expect(network.problem.contains("cluster-cidr was 10.244.0.0/16"))
     }
 
     @Test(arguments: [
@@ -114,21 +121,28 @@ import Testing
         let combined = try #require(secrets.keys(among: files).file)
         let text = String(decoding: combined.content ?? [], as: UTF8.self)
         #expect(secrets.keys(among: [combined]).keys == .inFile(path: "/new"))
-        #expect(text.contains("{'identity': {}}") && !text.contains("unused"))
+        #expect(text.contains("{'identity': {}}"))
+        #expect(!text.contains("unused"))
     }
 
     @Test func serversWithOppositeTimersGetTheSameAdvice() throws {
         try root.install(k3sFlags: "--token secret")
         try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
+
         for (own, others) in [(Elections.Choice.patient, Elections.Choice.kubernetes), (.kubernetes, .patient)] {
             var saved = HostRecord()
             saved.electionTimers = own
             try root.write(HostFile.record.rawValue, saved.text)
             let host = try HostInspector.files(root: root.path)
-            var (mine, other) = (try record(), try record())
-            (mine.name, other.name) = (host.memberName, "another")
-            (mine.elections, other.elections) = (host.elections, Elections())
+
+            var mine = try record()
+            var other = try record()
+            mine.name = host.memberName
+            other.name = "another"
+            mine.elections = host.elections
+            other.elections = Elections()
             other.elections.choice = others
+
             let findings = ServerCheck(host: host, records: [mine, other]).findings
             #expect(findings.map(\.command) == ["martletctl setup --election-timers TIMERS"])
         }
@@ -160,7 +174,9 @@ import Testing
         let saved = ServerRecord(text: try record().text)
         let ofRegistry = [HostPath.k3sRegistries, "/srv/ca.cer", "/srv/my cert", "/etc/rancher/k3s/my.key"]
         #expect(saved.files.map(\.path) == kept.map { "\(server)/\($0)" } + ["/srv/audit"] + ofRegistry)
-        #expect(saved.passedDirectories == ["/srv/a"] && saved.leftOut.isEmpty)
+        #expect(saved.passedDirectories == ["/srv/a"])
+        #expect(saved.leftOut.isEmpty)
+
         let named = NamedFiles(of: try HostInspector.files(root: root.path), root: root.path)
         #expect(named.inServer == kept + ["cred/my-token"])
     }
@@ -168,11 +184,14 @@ import Testing
     @Test func onlyThePrivateKeyMakesARecordThatCounts() throws {
         var record = ServerRecord()
         record.tokens = ["secret"]
-        let (own, foreign) = (try Self.key(1), try Self.key(2))
+        let own = try Self.key(1)
+        let foreign = try Self.key(2)
+
         let sealed = try ServerRecords.seal(record, at: "a", with: own)
         #expect(ServerRecords.open(sealed, at: "a", with: [foreign, own]) == record)
         #expect(ServerRecords.open(sealed, at: "b", with: [own]) == nil)
         #expect(ServerRecords.open(sealed, at: "a", with: [foreign]) == nil)
+
         // Anybody can encrypt for the public key.
         let encrypted = try #require(AgeIdentity(text: own.secret)).encrypt(Array(record.text.utf8))
         #expect(ServerRecords.open(sealed.prefix(32) + encrypted, at: "a", with: [own]) == nil)
@@ -185,6 +204,7 @@ import Testing
             let yaml = "resources: [{providers: [{aescbc: {keys: [{name: own, secret: '\(text)'}]}}, {identity: {}}]}]"
             return ServerRecord.File(.policy, path, Array(yaml.utf8))
         }
+
         func keys(_ prefix: String, among files: [ServerRecord.File]) -> SecretKeys {
             var secrets = EncryptedSecrets()
             // AES-256-CBC of "k8s\0" and twelve dots, with a key of 32 bytes "a" and a vector of 16 colons.
@@ -192,7 +212,9 @@ import Testing
             secrets.add(Array((prefix + String(repeating: ":", count: 16)).utf8) + block)
             return secrets.keys(among: files).keys
         }
-        let (rotated, right) = (file("/new", secret: 98), file("/old", secret: 97))
+
+        let rotated = file("/new", secret: 98)
+        let right = file("/old", secret: 97)
         #expect(keys("k8s:enc:aescbc:v1:own:", among: [rotated, right]) == .inFile(path: "/old"))
         #expect(keys("k8s:enc:aescbc:v1:own:", among: [rotated]) == .missing(names: ["own"]))
         #expect(keys("k8s:enc:aescbc:v1:aescbckey-2026:", among: [right]) == .inData)

@@ -67,10 +67,12 @@ struct ArgumentFormTests {
 
     @Test func environment() throws {
         let environment = ["ETCDCTL_ENDPOINTS": "b:2", "ETCDCTL_HEX": "true", "ETCDCTL_CLUSTER": "1"]
+
         #expect(try form("get foo", environment) == "get foo --hex --endpoints b:2")
         #expect(try form("--endpoints=a:1 get --hex=false foo", environment) == "get foo --endpoints a:1")
         #expect(try form("endpoint health", environment) == "endpoint health --hex --cluster --endpoints b:2")
         #expect(try form("get a --user=", ["ETCDCTL_USER": "x"]) == "get a --user ''")
+
         let error = #expect(throws: CommandError.self) { try form("get a", ["ETCDCTL_DEBUG": "yes"]) }
         #expect(error?.message.hasPrefix(#"invalid argument "yes" for ETCDCTL_DEBUG"#) == true)
     }
@@ -95,8 +97,10 @@ struct ArgumentFormTests {
         for line in ["get pods -A", "get pods -w"] {
             #expect(#expect(throws: CommandError.self) { try form(line, as: .etcdctl) }?.code == .failure)
         }
+
         #expect(ObjectForm.advice(["cm/a"])?.hasSuffix("martletctl resource get cm a") == true)
-        #expect(ObjectForm.advice(["/registry/pods"]) == nil && ObjectForm.advice(["foo"]) == nil)
+        #expect(ObjectForm.advice(["/registry/pods"]) == nil)
+        #expect(ObjectForm.advice(["foo"]) == nil)
     }
 
     @Test(
@@ -117,8 +121,10 @@ struct ArgumentFormTests {
     @Test("the help of a command leaves the global options to `options`")
     func globalOptions() {
         let help = Martletctl.helpMessage(for: PutCommand.self)
-        #expect(help.contains("martletctl put KEY [VALUE]") && help.contains("--prev-kv"))
+        #expect(help.contains("martletctl put KEY [VALUE]"))
+        #expect(help.contains("--prev-kv"))
         #expect(!help.contains("--endpoints"))
+
         let options = OptionsCommand.helpMessage(includeHidden: true)
         #expect(DeclaredFlags.global.bySpelling.count > 20)
         for spelling in DeclaredFlags.global.bySpelling.keys { #expect(options.contains(spelling)) }
@@ -138,17 +144,26 @@ struct ArgumentFormTests {
     @Test("flags of etcdctl 3.5 and 3.6 are accepted, or refused with a reason")
     func refused() throws {
         func options(_ flags: String) throws -> GlobalOptions { try parse("get " + flags, GetCommand.self).global }
+
         let discovery = try options("-d b.c --insecure-discovery=false --cert ''")
-        #expect(discovery.discoverySRV == "b.c" && !discovery.insecureDiscovery && discovery.cert == "")
+        #expect(discovery.discoverySRV == "b.c")
+        #expect(!discovery.insecureDiscovery)
+        #expect(discovery.cert == "")
+
         for name in ["--max-recv-bytes", "--max-request-bytes"] {
             let error = #expect(throws: CommandError.self) { try options(name + "=-1").checkRefused() }
             #expect(error?.message.hasPrefix(name) == true)
         }
         try options("--discovery-srv-name x --max-recv-bytes 2147483647 --max-request-bytes 9").checkRefused()
+
         let given = try options("--auth-jwt-token x --max-recv-bytes 5").clientConfiguration()
-        #expect(given.token == "x" && given.receivedMessageBytesMax == 5)
+        #expect(given.token == "x")
+        #expect(given.receivedMessageBytesMax == 5)
+
         let unset = try options("").clientConfiguration()
-        #expect(unset.token == nil && unset.receivedMessageBytesMax == Int(Int32.max))
+        #expect(unset.token == nil)
+        #expect(unset.receivedMessageBytesMax == Int(Int32.max))
+
         #expect(
             #expect(throws: CommandError.self) { try options("--endpoints=").endpointList() }?.code == .badConnection)
         #expect(try options("--endpoints=http://a:secret@b:1").endpointList() == ["http://a:xxxxx@b:1"])
@@ -157,6 +172,7 @@ struct ArgumentFormTests {
     @Test("an unknown command or flag gives an error with advice, and without the flag's value")
     func unknown() {
         func message(_ line: String) -> String? { #expect(throws: CommandError.self) { try form(line) }?.message }
+
         #expect(message("nonsense a")?.hasPrefix("unknown command \"nonsense\" for \"martletctl\"\nRun") == true)
         #expect(message("endpoint x")?.contains("\"martletctl endpoint\"") == true)
         #expect(message("get --pasword=secret") == "unknown flag: --pasword\nRun 'martletctl get --help' for usage.")
@@ -172,12 +188,14 @@ struct ArgumentFormTests {
     func suggestion(line: String, meant: String?) throws {
         let message = try #require(#expect(throws: CommandError.self) { try form(line) }?.message)
         let suggestions = message.split(separator: "\n").dropFirst().dropLast().map(String.init)
+
         #expect(suggestions == (meant.map { ["Did you mean \($0)?"] } ?? []))
     }
 
     @Test("the help has every command in a group, and the doctor first")
     func groups() {
         #expect(Martletctl.configuration.ungroupedSubcommands.isEmpty)
+
         let lines = Martletctl.helpMessage().split(separator: "\n").drop { !$0.hasSuffix("SUBCOMMANDS:") }
         #expect(lines.first == "DIAGNOSIS SUBCOMMANDS:")
         #expect(lines.dropFirst().first?.hasPrefix("  doctor ") == true)

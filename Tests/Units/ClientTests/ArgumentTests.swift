@@ -9,6 +9,7 @@ import Testing
 
 @testable import martletctl
 
+/// Tests how the arguments of `get` and `put` become requests.
 struct ArgumentTests {
     /// Every byte sequence passes through an argument unchanged, even one that looks like the encoding itself.
     @Test(arguments: 0..<50 as Range<UInt64>)
@@ -16,16 +17,23 @@ struct ArgumentTests {
         var generator = PRNG(seed: seed)
         var bytes = (0..<generator.next(in: 0..<40)).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
         bytes += Array("é\u{10ff41}".utf8)
+
         #expect(RawText.bytes(RawText.string(bytes)) == bytes)
     }
 
     @Test func getRequests() throws {
         let all = try GetArguments.parse(["", "--prefix"]).request()
-        #expect(all.key == Data([0]) && all.rangeEnd == Data([0]))
+        #expect(all.key == Data([0]))
+        #expect(all.rangeEnd == Data([0]))
+
         let from = try GetArguments.parse(["k", "--from-key"]).request()
-        #expect(from.key == Data("k".utf8) && from.rangeEnd == Data([0]))
+        #expect(from.key == Data("k".utf8))
+        #expect(from.rangeEnd == Data([0]))
+
         let sorted = try GetArguments.parse(["k", "--sort-by", "modify", "--order", "descend"]).request()
-        #expect(sorted.sortTarget == .mod && sorted.sortOrder == .descend)
+        #expect(sorted.sortTarget == .mod)
+        #expect(sorted.sortOrder == .descend)
+
         #expect(try GetArguments.parse(["k", "--order", "ASCEND"]).request().sortOrder == .none)
     }
 
@@ -51,7 +59,9 @@ struct ArgumentTests {
     func getRefuses(words: [String], code: Int32, message: String) throws {
         let arguments = try GetArguments.parse(words)
         let error = #expect(throws: CommandError.self) { try arguments.request() }
-        #expect(error?.code.rawValue == code && error?.message == message)
+
+        #expect(error?.code.rawValue == code)
+        #expect(error?.message == message)
     }
 
     @Test func putRefusesALeaseThatIsNoNumber() throws {
@@ -61,6 +71,7 @@ struct ArgumentTests {
     }
 }
 
+/// Tests how endpoints are parsed.
 struct EndpointTests {
     @Test(
         arguments: [
@@ -72,8 +83,10 @@ struct EndpointTests {
         ] as [(String, String, Int, Endpoint.Security)])
     func hosts(text: String, host: String, port: Int, security: Endpoint.Security) throws {
         let endpoint = try #require(Endpoint(text))
+
         #expect(endpoint.address == .tcp(host: host, port: port))
-        #expect(endpoint.security == security && endpoint.description == text)
+        #expect(endpoint.security == security)
+        #expect(endpoint.description == text)
     }
 
     @Test func sockets() {

@@ -2,11 +2,14 @@ import Testing
 
 @testable import martletctl
 
+/// Tests the verdict of `check perf`.
 @Suite struct CheckResultsTests {
     private func verdict(_ latencies: [Double], goal: Int, errors: [String: Int] = [:]) -> [String] {
         var results = CheckResults()
-        (results.seconds, results.errors) = (1, errors)
+        results.seconds = 1
+        results.errors = errors
         for latency in latencies { results.add(seconds: latency) }
+
         return results.verdict(writesPerSecond: goal)
     }
 
@@ -17,6 +20,7 @@ import Testing
                 "PASS: Throughput is 2 writes/s", "PASS: Slowest request took 0.030000s", "PASS: Stddev is 0.010000s",
                 "PASS",
             ])
+
         for (lines, complaints) in [
             (verdict([], goal: 2), ["FAIL: Throughput too low: 0 writes/s"]),
             (verdict([0.6, 0.6], goal: 2), ["Slowest request took too long: 0.600000s"]),

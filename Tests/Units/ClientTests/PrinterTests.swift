@@ -53,6 +53,7 @@ struct PrinterTests {
         response.header = header
         response.kvs = [record("foo", Array("b2".utf8))]
         response.count = 1
+
         #expect(try text(.simple) { try $0.range(response) } == "foo\nb2\n")
         #expect(try text(.simple) { try $0.range(response, parts: .valueOnly) } == "b2\n")
         #expect(try text(.simple, isHex: true) { try $0.range(response) } == "\\x66\\x6f\\x6f\n\\x62\\x32\n")
@@ -82,8 +83,10 @@ struct PrinterTests {
         var response = Etcdserverpb_RangeResponse()
         response.header = header
         response.kvs = [record("bin", [0xff, 0x01, 0x0a, 0x22, 0x71])]
+
         #expect(try Printer(format: .simple).range(response) == Array("bin\n".utf8) + [0xff, 1, 10, 0x22, 0x71, 10])
         #expect(try text(.fields) { try $0.range(response) }.contains(#""Value" : "\xff\x01\n\"q""#))
+
         let odd: [UInt8] =
             Array("é".utf8) + [0xe2, 0x80, 0xa8, 0x7f, 0xc2, 0xa0] + Array("😀".utf8) + [0, 7, 0x1b]
         #expect(GoText.quoted(odd) == #""é\u2028\u007f\u00a0😀\x00\a\x1b""#)
@@ -94,6 +97,7 @@ struct PrinterTests {
         put.header = header
         #expect(try text(.simple) { try $0.put(put) } == "OK\n")
         #expect(try text(.json) { try $0.put(put) } == #"{"header":"# + jsonHeader + "}\n")
+
         put.prevKv = record("foo", Array("bar baz".utf8))
         #expect(try text(.simple) { try $0.put(put) } == "OK\nfoo\nbar baz\n")
         #expect(
@@ -106,9 +110,11 @@ struct PrinterTests {
                 "PrevLease" : 0
 
                 """)
+
         var delete = Etcdserverpb_DeleteRangeResponse()
         delete.header = header
         #expect(try text(.json) { try $0.delete(delete) } == #"{"header":"# + jsonHeader + "}\n")
+
         delete.deleted = 2
         delete.prevKvs = [record("foo", [0x62]), record("foo2", [0x62])]
         #expect(try text(.simple) { try $0.delete(delete) } == "2\nfoo\nb\nfoo2\nb\n")
@@ -119,11 +125,13 @@ struct PrinterTests {
         range.header.revision = 37
         range.kvs = [record("k1", Array("v1".utf8), create: 35, mod: 35, version: 1)]
         range.count = 1
+
         var put = Etcdserverpb_PutResponse()
         put.header.revision = 38
         var delete = Etcdserverpb_DeleteRangeResponse()
         delete.header.revision = 38
         delete.deleted = 1
+
         var response = Etcdserverpb_TxnResponse()
         response.header = header
         response.succeeded = true
@@ -131,6 +139,7 @@ struct PrinterTests {
         response.responses[0].responseRange = range
         response.responses[1].responsePut = put
         response.responses[2].responseDeleteRange = delete
+
         #expect(try text(.simple) { try $0.txn(response) } == "SUCCESS\n\nk1\nv1\n\nOK\n\n1\n")
         #expect(
             try text(.json) { try $0.txn(response) }
@@ -152,12 +161,14 @@ struct PrinterTests {
         var response = Etcdserverpb_WatchResponse()
         response.header = header
         response.events = [event]
+
         #expect(try text(.simple) { try $0.watch(response) } == "DELETE\nw1\nv2\nw1\n\n")
         #expect(
             try text(.json) { try $0.watch(response) }
                 == #"{"Header":"# + jsonHeader + #","Events":[{"type":1,"kv":{"key":"dzE=","mod_revision":62},"#
                 + #""prev_kv":{"key":"dzE=","create_revision":59,"mod_revision":60,"version":2,"value":"djI="}}],"#
                 + #""CompactRevision":0,"Canceled":false,"Created":false}"# + "\n")
+
         let fields = try text(.fields) { try $0.watch(response) }
         #expect(fields.hasPrefix(fieldsHeader + "\"Type\" : DELETE\n\"PrevKey\" : \"w1\"\n"))
         #expect(fields.hasSuffix("\"Version\" : 0\n\"Value\" : \"\"\n\"Lease\" : 0\n"))
@@ -172,6 +183,7 @@ struct PrinterTests {
         #expect(
             try text(.json) { try $0.leaseGrant(grant) }
                 == jsonHeader.dropLast() + #","ID":2324035545104550478,"TTL":100,"Error":""}"# + "\n")
+
         var time = Etcdserverpb_LeaseTimeToLiveResponse()
         time.header = header
         time.id = 0x1234
@@ -182,6 +194,7 @@ struct PrinterTests {
         #expect(
             try text(.json) { try $0.leaseTimeToLive(time, withKeys: false) }
                 == jsonHeader.dropLast() + #","id":4660,"ttl":-1,"granted-ttl":0,"keys":null}"# + "\n")
+
         time.ttl = 999
         time.grantedTtl = 1000
         time.keys = [Data("lk".utf8), Data("lk2".utf8)]
@@ -191,6 +204,7 @@ struct PrinterTests {
         #expect(
             try text(.json) { try $0.leaseTimeToLive(time, withKeys: true) }.hasSuffix(
                 #""granted-ttl":1000,"keys":["bGs=","bGsy"]}"# + "\n"))
+
         var list = Etcdserverpb_LeaseLeasesResponse()
         list.header = header
         list.leases = [.with { $0.id = 0x1234 }]
@@ -198,6 +212,7 @@ struct PrinterTests {
         #expect(
             try text(.json) { try $0.leaseList(list) }
                 == jsonHeader.dropLast() + #","leases":[{"id":4660}]}"# + "\n")
+
         var alive = Etcdserverpb_LeaseKeepAliveResponse()
         alive.id = 0x1234
         #expect(try text(.simple) { try $0.leaseKeepAlive(alive) } == "lease 0000000000001234 expired or revoked.\n")
@@ -214,6 +229,7 @@ struct PrinterTests {
         status.raftTerm = 2
         status.raftAppliedIndex = 68
         let results = [(endpoint: "127.0.0.1:23790", status: status)]
+
         #expect(
             try text(.simple) { try $0.endpointStatus(results) }
                 == "127.0.0.1:23790, 2e1259d415f2a040, 3.5.1, 25 kB, true, false, 2, 68, 68, \n")
@@ -222,6 +238,7 @@ struct PrinterTests {
                 == #"[{"Endpoint":"127.0.0.1:23790","Status":{"header":"# + jsonHeader
                 + #","version":"3.5.1","dbSize":24576,"leader":3319814642761637952,"raftIndex":68,"raftTerm":2,"#
                 + #""raftAppliedIndex":68,"dbSizeInUse":20480}}]"# + "\n")
+
         let table = try text(.table) { try $0.endpointStatus(results) }.split(separator: "\n")
         #expect(
             table[1] == """
@@ -235,6 +252,7 @@ struct PrinterTests {
                 |      false |         2 |         68 |                 68 |        \
                 |                 |  20 kB |                   17% |   0 B |                          |             false |
                 """)
+
         #expect(
             try text(.fields) { try $0.endpointStatus(results) }.hasSuffix(
                 """
@@ -253,6 +271,7 @@ struct PrinterTests {
     @Test func tableWithWrappedCell() {
         var table = TableWriter(headings: ["ERRORS"])
         table.append(["memberID:13668033151171901709 alarm:NOSPACE "])
+
         #expect(
             table.render() == """
                 +--------------------------------+
@@ -273,6 +292,7 @@ struct PrinterTests {
                 endpoint: "127.0.0.1:1", isHealthy: false, took: GoDuration(nanoseconds: 1_001_262_502),
                 error: "context deadline exceeded"),
         ]
+
         #expect(
             try text(.simple) { try $0.endpointHealth(results) }
                 == "127.0.0.1:23790 is healthy: successfully committed proposal: took = 1.401751ms\n")
@@ -289,6 +309,7 @@ struct PrinterTests {
     @Test func alarmsAndHash() throws {
         var response = Etcdserverpb_AlarmResponse()
         #expect(try text(.json) { try $0.alarm(response) } == "{}\n")
+
         response.header = header
         response.alarms = [
             .with {
@@ -301,6 +322,7 @@ struct PrinterTests {
         #expect(
             try text(.json) { try $0.alarm(response) }
                 == #"{"header":"# + jsonHeader + #","alarms":[{"memberID":13668033151171901709,"alarm":1}]}"# + "\n")
+
         var hash = Etcdserverpb_HashKVResponse()
         hash.header = header
         hash.hash = 995_643_080
@@ -330,12 +352,14 @@ struct PrinterTests {
                 $0.isLearner = true
             },
         ]
+
         #expect(
             try text(.simple) { try $0.memberList(response) } == """
                 2e1259d415f2a040, started, default, http://127.0.0.1:23800, http://127.0.0.1:23790, false
                 9a60797b313af4c1, unstarted, , http://127.0.0.1:23999, , true
 
                 """)
+
         response.members.removeLast()
         #expect(
             try text(.json, isHex: true) { try $0.memberList(response) }
@@ -351,6 +375,7 @@ struct PrinterTests {
                 +------------------+---------+---------+------------------------+------------------------+------------+
 
                 """)
+
         #expect(
             try text(.simple) {
                 try $0.memberChange(
@@ -361,6 +386,7 @@ struct PrinterTests {
 
     @Test func snapshotStatus() throws {
         let status = SnapshotFileStatus(hash: 1_534_820_924, revision: 34, keyCount: 42, sizeBytes: 24576)
+
         #expect(try text(.simple) { try $0.snapshotStatus(status) } == "5b7b823c, 34, 42, 25 kB\n")
         #expect(
             try text(.json) { try $0.snapshotStatus(status) }

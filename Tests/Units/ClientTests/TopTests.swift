@@ -7,6 +7,7 @@ import Testing
 @testable import MartletDoctor
 @testable import martletctl
 
+/// Tests the figures and the screen of `martletctl top`.
 struct TopTests {
     private static let page = """
         # TYPE etcd_disk_wal_fsync_duration_seconds histogram
@@ -24,8 +25,10 @@ struct TopTests {
         #expect(syncs.quantile(0.7) == 0.0015)
         #expect(abs((syncs.quantile(0.99) ?? 0) - 0.0038) < 1e-9)
         #expect(syncs.since(syncs).quantile(0.99) == nil)
+
         #expect(LatencyHistogram("etcd_disk_wal_fsync_duration_seconds", in: "") == nil)
         #expect(LatencyHistogram("etcd_disk_wal_fsync", in: Self.page) == nil)
+
         // After a restart the member's counters begin at 0.
         let fresh = try #require(
             LatencyHistogram(
@@ -45,6 +48,7 @@ struct TopTests {
         var member = Etcdserverpb_Member()
         member.id = id
         member.name = name
+
         var status = Etcdserverpb_StatusResponse()
         status.header.memberID = id
         status.header.clusterID = 0xabc
@@ -73,6 +77,7 @@ struct TopTests {
                 ]),
             sample(1, "a", index: 100, applied: 100, revision: 300, time: 2_000_000_000),
         ])
+
         let lines = TopView(now, before: before, base: before).lines()
         #expect(
             lines == [

@@ -5,6 +5,7 @@ import Testing
 
 @testable import martletctl
 
+/// Tests how the input of `martletctl txn` is parsed.
 struct TxnGrammarTests {
     private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
@@ -13,19 +14,31 @@ struct TxnGrammarTests {
         let compare = try TxnGrammar.compare(bytes(#"\#(target)("k1") > "17""#))
         #expect(compare.key == Data("k1".utf8))
         #expect(compare.result == .greater)
+
         switch target {
-        case "ver", "version": #expect(compare.target == .version && compare.version == 17)
-        case "c", "create": #expect(compare.target == .create && compare.createRevision == 17)
-        default: #expect(compare.target == .mod && compare.modRevision == 17)
+        case "ver", "version":
+            #expect(compare.target == .version)
+            #expect(compare.version == 17)
+        case "c", "create":
+            #expect(compare.target == .create)
+            #expect(compare.createRevision == 17)
+        default:
+            #expect(compare.target == .mod)
+            #expect(compare.modRevision == 17)
         }
     }
 
     @Test func otherCompares() throws {
         let value = try TxnGrammar.compare(bytes(#"val("k\x31") != "a \"b\"" and more"#))
-        #expect(value.target == .value && value.result == .notEqual)
-        #expect(value.key == Data("k1".utf8) && value.value == Data(#"a "b""#.utf8))
+        #expect(value.target == .value)
+        #expect(value.result == .notEqual)
+        #expect(value.key == Data("k1".utf8))
+        #expect(value.value == Data(#"a "b""#.utf8))
+
         let lease = try TxnGrammar.compare(bytes(#"lease("k") = "2040a203d7568a4e""#))
-        #expect(lease.target == .lease && lease.lease == 0x2040_a203_d756_8a4e)
+        #expect(lease.target == .lease)
+        #expect(lease.lease == 0x2040_a203_d756_8a4e)
+
         #expect(try TxnGrammar.compare(bytes(#"m("k") < "1""#)).result == .less)
     }
 
@@ -55,13 +68,19 @@ struct TxnGrammarTests {
 
     @Test func requests() throws {
         let get = try TxnGrammar.operation(bytes("get --prefix k --keys-only --limit=7"))
-        #expect(get.requestRange.key == Data("k".utf8) && get.requestRange.rangeEnd == Data("l".utf8))
-        #expect(get.requestRange.keysOnly && get.requestRange.limit == 7)
+        #expect(get.requestRange.key == Data("k".utf8))
+        #expect(get.requestRange.rangeEnd == Data("l".utf8))
+        #expect(get.requestRange.keysOnly)
+        #expect(get.requestRange.limit == 7)
+
         let put = try TxnGrammar.operation(bytes(#"put   k3 "a\n\xff b"  "#))
         #expect(put.requestPut.key == Data("k3".utf8))
         #expect(put.requestPut.value == Data([0x61, 0x0a, 0xff, 0x20, 0x62]))
+
         let delete = try TxnGrammar.operation(bytes("del --prev-kv=true k2 k9"))
-        #expect(delete.requestDeleteRange.rangeEnd == Data("k9".utf8) && delete.requestDeleteRange.prevKv)
+        #expect(delete.requestDeleteRange.rangeEnd == Data("k9".utf8))
+        #expect(delete.requestDeleteRange.prevKv)
+
         let quoted = try TxnGrammar.operation(bytes("put a 'single q'"))
         #expect(quoted.requestPut.value == Data("single q".utf8))
     }
@@ -88,7 +107,9 @@ struct TxnGrammarTests {
 
     @Test func blocks() throws {
         let request = try read("mod(\"a\") > \"0\"\n\nput a b\nget a\n \t\ndel a\n\nignored\n")
-        #expect(request.compare.count == 1 && request.success.count == 2 && request.failure.count == 1)
+        #expect(request.compare.count == 1)
+        #expect(request.success.count == 2)
+        #expect(request.failure.count == 1)
         #expect(try read("\nget k1\n\n\n").compare.isEmpty)
     }
 

@@ -21,6 +21,7 @@ import Testing
             revision += 1
             let key = Samples.key(path)
             created[key] = value == nil ? nil : created[key] ?? revision
+
             var record = KeyRecord(key: key, value: value, revision: revision, createRevision: created[key] ?? 0)
             record.seconds = hasTimes ? seconds : nil
             record.isChange = true
@@ -37,6 +38,7 @@ import Testing
                 object["kind"] = .string(type.1)
                 object["metadata"] = metadata
                 object["metadata"]?["uid"] = .string(path)
+
                 values[Samples.key(path)] = object
                 store(path, Bytes(object.bytes))
             }
@@ -71,11 +73,13 @@ import Testing
                     record.isChange = false
                     log.add(record)
                 }
+
                 for record in records where record.revision > part.lowerBound && record.revision <= part.upperBound {
                     log.add(record)
                 }
                 log.endPart(part)
             }
+
             return DeletionList(log, live: created, boundary: boundary).all
         }
 
@@ -100,23 +104,30 @@ import Testing
         history.put("deployments/shop/web", "configmaps/shop/later")
         history.put("replicasets/shop/web-1", metadata: Self.owner("deployments/shop/web"))
         history.wait(30)
+
         history.delete("deployments/shop/web")
         history.wait(29)
+
+        // One command deletes the namespace and three other objects. The ReplicaSet goes with its Deployment.
         history.terminate("namespaces/edge")
         let number = history.revision
         history.wait(1)
         history.delete("clusterroles/edge", "replicasets/shop/web-1", Samples.widgets, "roles/kube-system/edge")
         history.wait(30)
         history.delete("configmaps/edge/a", "configmaps/shop/later", "namespaces/edge")
+
         #expect(
             history.summaries == [
                 "deployment shop/web and its ReplicaSets",
                 "namespace edge, definition widgets.example.com, 1 cluster-wide object, 1 other",
                 "configmap shop/later",
             ])
+
         let whole = history.deletions()
-        #expect(whole[1].number == number && whole[1].keys.count == 5)
+        #expect(whole[1].number == number)
+        #expect(whole[1].keys.count == 5)
         #expect(whole[1].seconds == (hasTimes ? 1_800_000_059 : nil))
+
         // Without times, a part that begins between two renewals hides the pause between them.
         for cut in 2..<history.revision where hasTimes {
             #expect(
@@ -137,11 +148,13 @@ import Testing
             more: ["spec": ["ttlSecondsAfterFinished": 60], "status": complete])
         history.put("secrets/shop/sh.helm.release.v1.web.v9", "secrets/shop/sh.helm.release.v1.web.v10")
         history.put("persistentvolumeclaims/shop/data", metadata: Self.owner("deployments/shop/web"))
+
         history.delete(
             "events/shop/a", "leases/shop/a", "certificatesigningrequests/a", "pods/shop/a", "replicasets/shop/a",
             "example.com/orders/shop/a", "persistentvolumeclaims/shop/scratch", "jobs/shop/a",
             "secrets/shop/sh.helm.release.v1.web.v9")
         #expect(history.summaries == [])
+
         history.delete("persistentvolumeclaims/shop/data")
         #expect(history.summaries == ["persistentvolumeclaim shop/data"])
     }
@@ -152,6 +165,7 @@ import Testing
         history.put("replicasets/shop/web-1", metadata: Self.owner("deployments/shop/web"))
         history.put("example.com/orders/edge/a", "example.com/orders/shop/a", metadata: Self.owner("operator"))
         history.put("secrets/shop/of-order", metadata: Self.owner("example.com/orders/shop/a"))
+
         history.terminate("namespaces/edge")
         history.delete("example.com/orders/edge/a", "example.com/orders/shop/a")
         history.wait(30)
@@ -191,12 +205,14 @@ import Testing
             guard !isEncrypted else { return history.store(path, Samples.encrypted("a")) }
             history.put(path, metadata: ["labels": ["owner": "helm", "status": .string(status)]])
         }
+
         history.put("configmaps/shop/before", "configmaps/shop/after")
         mark(1, "deployed")
         mark(2, "pending-upgrade")
         history.put("deployments/shop/web", "clusterroles/web", metadata: Self.ofRelease)
         mark(1, "superseded")
         mark(2, "deployed")
+
         history.delete("configmaps/shop/before")
         mark(2, "uninstalling")
         let number = history.revision
@@ -208,11 +224,13 @@ import Testing
         history.wait(40)
         history.delete("secrets/shop/sh.helm.release.v1.web.v1", "secrets/shop/sh.helm.release.v1.web.v2")
         history.delete("configmaps/shop/after")
+
         #expect(
             history.summaries == [
                 "configmap shop/before", "Helm release shop/web, 1 cluster-wide object, 1 other",
                 "configmap shop/after",
             ])
+
         let uninstall = try #require(history.deletions().first { $0.number == number })
         #expect(uninstall.keys.count == 4)
     }
@@ -222,9 +240,11 @@ import Testing
         let record = "configmaps/shop/sh.helm.release.v1.web.v1"
         history.put("configmaps/shop/before", record)
         history.store("secrets/shop/web", Samples.encrypted("a"))
+
         history.delete("configmaps/shop/before")
         history.put(record, metadata: ["labels": ["owner": "helm", "status": "uninstalling"]])
         history.delete("secrets/shop/web", record)
+
         #expect(history.summaries == ["configmap shop/before", "Helm release shop/web, 1 other"])
     }
 
@@ -232,12 +252,14 @@ import Testing
     mutating func waves() {
         history.put("ingress/shop/a", "configmaps/shop/a", metadata: ["labels": ["app.kubernetes.io/instance": "a"]])
         history.put("ingress/shop/b", "configmaps/shop/b")
+
         for name in ["a", "b"] {
             history.wait(60)
             history.terminate("ingress/shop/" + name)
             history.wait(30)
             history.delete("ingress/shop/" + name, "configmaps/shop/" + name)
         }
+
         #expect(history.summaries == ["ingress shop/a, configmap shop/a", "ingress shop/b", "configmap shop/b"])
     }
 
@@ -247,12 +269,14 @@ import Testing
     mutating func noClock(sign: String) {
         history.hasTimes = false
         history.put("configmaps/shop/a", "configmaps/shop/b", "minions/a")
+
         history.delete("configmaps/shop/a")
         if sign == "a creation" { history.put("configmaps/shop/c") }
         history.put("configmaps/depot/elsewhere")
         if sign == "a change" { history.put("configmaps/shop/b") }
         for _ in 0..<(sign == "other writes" ? 30 : 3) { history.put("minions/a") }
         history.delete("configmaps/shop/b")
+
         #expect(history.deletions().count == (sign == "nothing" ? 1 : 2))
         #expect(history.deletions(boundary: history.revision).count == 2)
     }
@@ -262,12 +286,14 @@ import Testing
         history.hasTimes = hasTimes
         history.put("configmaps/shop/a", "configmaps/shop/b", "configmaps/shop/c")
         history.wait(30)
+
         history.delete("configmaps/shop/a")
         history.put("jobs/depot/build")
         history.wait(3)
         history.delete("configmaps/shop/b")
         history.put("jobs/shop/build")
         history.delete("configmaps/shop/c")
+
         #expect(history.deletions().map(\.keys.count) == [3])
     }
 
@@ -279,8 +305,10 @@ import Testing
             for path in paths { history.delete(path) }
             history.wait(30)
         }
+
         history.put("roles/shop/a", "secrets/shop/a", "statefulsets/shop/db")
         history.delete("roles/shop/a", "secrets/shop/a", "statefulsets/shop/db")
+
         #expect(
             history.summaries == [
                 "definition a.example.com and 2 more",
@@ -293,15 +321,22 @@ import Testing
     mutating func gaps() {
         history.put("namespaces/shop", "configmaps/shop/a", "configmaps/depot/b", "configmaps/depot/c")
         let saved = history.revision
+
         history.terminate("namespaces/shop")
         history.delete("configmaps/shop/a")
         let resumed = history.revision
         history.delete("namespaces/shop")
         let end = history.revision
         history.delete("configmaps/depot/b", "configmaps/depot/c")
+
         let found = history.deletions(resumed...end, saved...saved)
         #expect(found.map(\.number) == [saved + 1, end + 1])
-        #expect(found.allSatisfy { !$0.isSeen && $0.canBeUndone && $0.missingKeys.count == 2 })
+        for deletion in found {
+            #expect(!deletion.isSeen)
+            #expect(deletion.canBeUndone)
+            #expect(deletion.missingKeys.count == 2)
+        }
+
         #expect(history.deletions(resumed...end).map { $0.command(flags: "") == nil } == [true, false])
     }
 }

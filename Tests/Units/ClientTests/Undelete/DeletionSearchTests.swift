@@ -48,11 +48,13 @@ import Testing
                     record.seconds = nil
                     search.add(record)
                 }
+
                 for record in records where record.revision > part.lowerBound && record.revision <= part.upperBound {
                     search.add(record)
                 }
                 search.endPart(part)
             }
+
             return search
         }
     }
@@ -72,8 +74,10 @@ import Testing
             history.delete("namespaces/shop")
             history.delete("namespaces/shop2")
         }
+
         let latest = SourceChoice(revision: beginnings[1] - 1, reason: .deletion(seconds: 1205))
         #expect(try history.search("namespaces/shop").choice() == latest)
+
         history.put("namespaces/shop")
         #expect(try history.search("namespaces/shop").choice() == latest, "a second run finds the same deletion")
 
@@ -90,6 +94,7 @@ import Testing
         let container = isNamespace ? "namespaces/shop" : Samples.widgets
         history.put(container)
         for name in ["shop/early", "shop/a", "shop/b", "depot/late"] { history.put("example.com/widgets/" + name) }
+
         let early = history.delete("example.com/widgets/shop/early")
         let began = history.terminate(container)
         history.delete("example.com/widgets/shop/a")
@@ -98,6 +103,7 @@ import Testing
         for path in ["example.com/widgets/shop/b", "example.com/widgets/"] {
             #expect(try history.search(path).choice()?.revision == began - 1)
         }
+
         let late = history.delete("example.com/widgets/depot/late")
         #expect(try history.search("example.com/widgets/").choice()?.revision == late - 1)
         #expect(try history.search("example.com/widgets/shop/early").choice()?.revision == early - 1)
@@ -111,12 +117,15 @@ import Testing
         let began = history.terminate("namespaces/shop")
         history.terminate("namespaces/shop")
         let end = history.delete("namespaces/shop")
+
         let short = history.search("namespaces/shop", began + 1...end)
         #expect(try short.choice() == nil)
         #expect(short.failure(source: "it", advice: "").message.contains("from before the deletion began"))
+
         #expect(
             try history.search("namespaces/shop", began + 1...end, 2...began + 1).choice()
                 == SourceChoice(revision: began - 1, reason: .deletion(seconds: 1000)))
+
         #expect(try history.search("namespaces/shop", end...end).choice() == nil)
         for newer in [began + 1, end] {
             #expect(
@@ -131,8 +140,10 @@ import Testing
         history.delete("secrets/shop/a")
         let end = history.put("secrets/shop/a")
         history.delete("secrets/shop/a")
+
         let expected = SourceChoice(revision: end, reason: .unseenDeletion)
         #expect(try history.search("secrets/shop/a", 1...end).choice() == expected)
+
         history.put("secrets/shop/a")
         #expect(try history.search("secrets/shop/a", 1...end).choice() == expected, "the key has been brought back")
     }
@@ -142,9 +153,11 @@ import Testing
         history.put("namespaces/shop")
         history.put("pods/shop/a")
         let end = history.delete("pods/shop/a")
+
         let search = history.search("namespaces/shop")
         #expect(try search.choice() == nil)
         #expect(search.failure(source: "it", advice: "").message.contains("If only its objects were deleted"))
+
         let future = history.search("namespaces/shop", limit: 9, 1...end)
         #expect(try future.choice() == nil)
         #expect(future.failure(source: "it", advice: "").message.contains("lacks revision 9"))
@@ -154,6 +167,7 @@ import Testing
     mutating func opaque() throws {
         for path in ["namespaces/shop", "namespaces/shop", "secrets/a/b"] { history.put(path, Samples.encrypted("a")) }
         let end = history.delete("namespaces/shop", "secrets/a/b")
+
         let search = history.search("namespaces/shop")
         #expect(throws: UndeleteError.self) { try search.choice() }
         #expect(try history.search("namespaces/shop", limit: 2).choice()?.revision == 2)
@@ -164,18 +178,22 @@ import Testing
     mutating func run(end: String) throws {
         for name in ["old", "older", "a", "b", "c"] { history.put("pods/shop/" + name) }
         history.put("pods/shop/owned", Samples.value(owners: ["set"]))
+
         let earlier =
             end == "a deletion of several"
             ? history.delete("pods/shop/old", "pods/shop/older") : history.delete("pods/shop/old")
         if end == "a pause" { history.seconds += 61 }
         if end == "a change" { history.put("pods/shop/c") }
+
         let began = history.delete("pods/shop/a")
         history.seconds += 60
         history.terminate("pods/shop/b")
         history.delete("pods/shop/c")
         history.delete("pods/shop/b")
+
         history.seconds += 3600
         history.delete("pods/shop/owned")
+
         let choice = try #require(try history.search("pods/").choice())
         #expect(choice.revision == began - 1)
         #expect(choice.earlierCount == (end == "a deletion of several" ? 2 : 1))
@@ -188,6 +206,7 @@ import Testing
         for name in ["a", "b"] { history.put("configmaps/shop/" + name) }
         let first = history.delete("configmaps/shop/a")
         let end = history.delete("configmaps/shop/b")
+
         #expect(try history.search("configmaps/", first...end).choice()?.mayBeginEarlier == true)
         #expect(
             try history.search("configmaps/", first...end, 1...first).choice()

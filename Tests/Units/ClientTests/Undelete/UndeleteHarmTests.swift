@@ -33,6 +33,7 @@ import Testing
         let selection = UndeleteSelection(Samples.scope(path), objects: source)
         var circumstances = UndeletePlan.TargetFacts(hasGarbageCollector: true)
         for object in live { circumstances.addresses.add(object) }
+
         let related = Set(selection.relatedKeys)
         return UndeletePlan(
             selection, live: Samples.byKey(live.filter { related.contains($0.key) }), limits: TransactionLimits(),
@@ -60,19 +61,23 @@ import Testing
             [], [Self.volume], [Self.makeVolume(of: "new")], [Self.makeVolume(of: "old", isTerminating: true)],
         ]
         let states: [[StoredObject]] = claims.flatMap { claim in volumes.map { claim + $0 } }
+
         for source in states {
             for live in states + states.map({ $0 + [Self.shop] }) {
                 let plan = plan(path, source + [Self.shop, Samples.object("namespaces/gone")], live: live)
                 let writes = plan.transactions.joined().filter { $0.isClaim || $0.isVolume }
                     .map { Samples.object(Samples.path($0.key), $0.value ?? Bytes()) }
                 guard !writes.isEmpty else { continue }
+
                 let claim = try #require((live + writes).first { $0.isClaim })
                 let volume = try #require((live + writes).first { $0.isVolume })
                 #expect(volume.relations?.claimUID == claim.relations?.uid)
-                #expect(!claim.isTerminating && !volume.isTerminating)
+                #expect(!claim.isTerminating)
+                #expect(!volume.isTerminating)
                 #expect(!writes.contains { $0.relations?.erasesData == true })
             }
         }
+
         let both = written(plan(path, [Self.shop, Self.claim, Self.volume], live: [Self.shop]))
         #expect(both == ["persistentvolumeclaims/shop/data", "persistentvolumes/disk"])
     }
@@ -102,8 +107,10 @@ import Testing
                 folder + name,
                 Samples.value(uid: name, kind: isNode ? "Node" : "Service", spec: try JSONValue(parsing: spec.utf8)))
         }
+
         let plan = plan(folder + "a", [try object("a", old)], live: [try object("b", other)])
-        #expect(written(plan).isEmpty == isTaken && plan.hasBlockedKeys == isTaken)
+        #expect(written(plan).isEmpty == isTaken)
+        #expect(plan.hasBlockedKeys == isTaken)
     }
 
     @Test("the plan names the Jobs that run again, a replaced object, and the restart only if an owner comes back")
@@ -113,12 +120,16 @@ import Testing
             let value: JSONValue = ["apiVersion": "batch/v1", "kind": "Job", "spec": [:], "status": status]
             return Samples.object("jobs/shop/" + name, Bytes(value.bytes))
         }
+
         let source = [Self.shop, job("done", "Complete"), job("open", "Other"), Samples.object("configmaps/shop/a")]
         let successor = Samples.object("configmaps/shop/a", Samples.value(uid: "new"))
+
         let replaced = plan("namespaces/shop", source, live: [successor])
         #expect(replaced.fate(of: successor.key) == .replaced)
         #expect(notes(replaced).contains("will run again: shop/open."))
-        #expect(notes(replaced).contains("with --to-revision 7: shop/a.") && !notes(replaced).contains("Restart"))
+        #expect(notes(replaced).contains("with --to-revision 7: shop/a."))
+        #expect(!notes(replaced).contains("Restart"))
+
         let pod = Samples.object("pods/shop/a", owners: "configmaps/shop/a")
         #expect(notes(plan("namespaces/shop", source + [pod])).contains("Restart the controller manager"))
     }
@@ -129,6 +140,7 @@ import Testing
         let token: JSONValue = [
             "type": "kubernetes.io/service-account-token", "metadata": ["annotations": annotations],
         ]
+
         let order = written(
             plan(
                 "namespaces/shop",
@@ -148,15 +160,18 @@ import Testing
         let leaf = Samples.object("replicasets/shop/web-1", owners: "deployments/shop/web")
         let history = Samples.object("controllerrevisions/shop/a", owners: "deployments/shop/web")
         let all = [Self.shop, top, middle, leaf, history]
+
         let whole = plan("namespaces/shop", all)
         #expect(whole.awaitingOwners.map { whole.selection.objects[$0].key } == [middle.key])
         #expect(plan("deployments/shop/web", all, live: [Self.shop, top]).awaitingOwners.isEmpty)
+
         let orphaned = Samples.object("deployments/shop/web", Samples.value(uid: "deployments/shop/web"))
         #expect(plan("configmaps/shop/top", all, live: [Self.shop, orphaned]).awaitingOwners.isEmpty)
 
         func cause(_ object: StoredObject, besides now: StoredObject...) -> RemovalCause {
             whole.causeOfRemoval(of: object.key, now: Samples.byKey(now))
         }
+
         #expect(cause(top) == .container(Self.shop.key))
         #expect(cause(leaf, besides: Self.shop) == .request)
         #expect(cause(leaf, besides: Self.shop, top) == .collector)
@@ -171,7 +186,9 @@ import Testing
                 bytes.count < 128 ? [UInt8(bytes.count)] : [UInt8(bytes.count % 128) | 128, UInt8(bytes.count / 128)]
             return [number << 3 | 2] + length + bytes
         }
+
         func text(_ number: UInt8, _ text: String) -> [UInt8] { field(number, Array(text.utf8)) }
+
         func volume(policy: String, ending: [UInt8] = []) -> [UInt8] {
             let owner = field(13, text(4, String(repeating: "o", count: 100)))
             let metadata = field(1, text(5, "uid"), [7 << 3, 0x81, 1], ending, owner, text(14, "finalizer"))
@@ -180,16 +197,22 @@ import Testing
             return ObjectHeader.protobufMagic + field(1, text(1, "v1"), text(2, "PersistentVolume"))
                 + field(2, metadata, spec)
         }
+
         let original = volume(policy: "Delete")
-        #expect(ObjectRelations(original)?.erasesData == true && ObjectRelations(original)?.claim == "shop/data")
+        #expect(ObjectRelations(original)?.erasesData == true)
+        #expect(ObjectRelations(original)?.claim == "shop/data")
         #expect(ObjectEdit.retainVolume.applied(to: original) == volume(policy: "Retain"))
+
         let terminating = volume(policy: "Delete", ending: field(9, [8, 5]) + [10 << 3, 0])
         #expect(ObjectEdit.endTermination.applied(to: terminating) == original)
+
         let detached = try #require(ObjectEdit.removeOwners.applied(to: original))
         #expect(ObjectRelations(detached)?.ownerUIDs == [])
         #expect(ObjectEdit.takeOwners(from: original).applied(to: detached) == original)
+
         let renewed = ObjectEdit.renewCreation(seconds: 1_800_000_000, text: "").applied(to: original)
         #expect(renewed.flatMap { ObjectHeader($0) }?.creationSeconds == 1_800_000_000)
+
         #expect(ObjectEdit.retainVolume.applied(to: Array(original.dropLast())) == nil)
     }
 
@@ -198,10 +221,12 @@ import Testing
         for word in ["deployment.apps", "Deployment.apps", "deployments.v1.apps", "deploy.apps"] {
             #expect(KubernetesKinds.kind(named: word)?.kind == "Deployment")
         }
+
         for word in ["pods.v1.", "storageclass.storage", "vac", "mutatingadmissionpolicy.admissionregistration.k8s.io"]
         {
             #expect(KubernetesKinds.kind(named: word) != nil, "\(word)")
         }
+
         for word in ["", ".", "deployment.app", "deployments.example.com", "services.serving.knative.dev"] {
             #expect(KubernetesKinds.kind(named: word) == nil, "\(word)")
         }

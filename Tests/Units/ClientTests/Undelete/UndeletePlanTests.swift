@@ -52,7 +52,9 @@ import Testing
                 Samples.object("pods/shop/packed", Samples.compressed),
                 Samples.object("resourceclaims/shop/gpu", owners: "pods/shop/web-1-a"),
             ]
+
         let plan = plan("namespaces/shop", source, live: [Samples.object("configmaps/shop/kept")])
+
         #expect(
             writes(plan) == [
                 [
@@ -73,15 +75,18 @@ import Testing
     @Test("an object comes back with its dependents, and not without its owner or namespace")
     func object() {
         let source = Self.web + [Self.shop, Samples.object("secrets/shop/a", Samples.encrypted("a"))]
+
         let whole = plan("deployments/shop/web", source, live: [Self.shop])
         #expect(writes(whole) == [["deployments/shop/web", "replicasets/shop/web-1"]])
         #expect(whole.opaqueOthers.map(\.key) == [Samples.key("secrets/shop/a")])
         #expect(writes(plan("replicasets/shop/web-1", source, live: [Self.shop, Self.web[0]])).count == 1)
+
         let successor = Samples.object("deployments/shop/web", Samples.value(uid: "new"))
         for live in [[Self.shop], [Self.shop, successor]] {
             let orphan = plan("replicasets/shop/web-1", source, live: live)
             #expect(orphan.fate(of: Self.web[1].key) == .leftOut(.ownerIsGone))
         }
+
         #expect(
             plan("deployments/shop/web", source).fate(of: Self.web[0].key) == .leftOut(.containerIsGone(Self.shop.key)))
         let going = plan("deployments/", source, live: [Samples.object("namespaces/shop", isTerminating: true)])
@@ -95,8 +100,11 @@ import Testing
         #expect(
             plan("deployments/", source, live: [Samples.object("namespaces/shop", isTerminating: true)]).hasBlockedKeys)
         #expect(plan("replicasets/", source, live: [Self.shop]).hasBlockedKeys)
+
         let repeated = plan("namespaces/shop", source, live: [Self.shop] + Self.web.prefix(2))
-        #expect(writes(repeated).isEmpty && omitted(repeated).count == 2 && !repeated.hasBlockedKeys)
+        #expect(writes(repeated).isEmpty)
+        #expect(omitted(repeated).count == 2)
+        #expect(!repeated.hasBlockedKeys)
     }
 
     @Test("a definition comes back with its objects", arguments: [UndeleteSamples.widgets, "example.com/widgets/"])
@@ -107,9 +115,11 @@ import Testing
             Samples.object("configmaps/shop/a", owners: "example.com/widgets/shop/a"),
             Samples.object("example.com/gadgets/shop/a"),
         ]
+
         let restored = plan(path, source, live: [Self.shop])
         #expect(writes(restored) == [[Samples.widgets, "example.com/widgets/shop/a", "configmaps/shop/a"]])
         #expect(omitted(restored) == ["example.com/widgets/gone/b": .containerIsGone(Samples.key("namespaces/gone"))])
+
         #expect(
             omitted(plan("namespaces/shop", source))["example.com/widgets/shop/a"]
                 == .containerIsGone(Samples.key(Samples.widgets)))
@@ -120,10 +130,13 @@ import Testing
         let service = Samples.object("services/specs/shop/web")
         let source = [Self.shop, service, Samples.address("10.0.0.9", of: "web")]
         let taken = Samples.address("10.0.0.9", of: "other")
+
         let blocked = plan("namespaces/shop", source, live: [taken])
         #expect(omitted(blocked) == ["services/specs/shop/web": .addressIsTaken(taken.key)])
+
         let successor = Samples.object("services/specs/shop/web", Samples.value(uid: "new"))
         #expect(writes(plan("namespaces/shop", source, live: [successor])) == [["namespaces/shop"]])
+
         func remainder(_ created: StoredObject) -> [Bytes] {
             UndeletePlan.remainder(of: source, besides: [created], in: Samples.registry).map(\.key)
         }
@@ -140,12 +153,14 @@ import Testing
             source.append(Samples.object(job, owners: "cronjobs/shop/top"))
             source.append(Samples.object("configmaps/shop/" + job.suffix(1), owners: job))
         }
+
         let split = plan("cronjobs/shop/top", source, limits: TransactionLimits(operationsMax: 4))
         #expect(
             writes(split) == [
                 ["cronjobs/shop/top", "jobs/shop/a", "configmaps/shop/a"], ["jobs/shop/b", "configmaps/shop/b"],
             ])
         #expect(split.packing.splitOwners.map { split.selection.objects[$0].key } == [source[0].key])
+
         let ring = [
             Samples.object("jobs/shop/a", owners: "jobs/shop/b"), Samples.object("jobs/shop/b", owners: "jobs/shop/a"),
         ]
@@ -160,6 +175,7 @@ import Testing
         func source(_ count: Int) -> [StoredObject] {
             Self.web + [Self.shop] + (0..<count).map { Samples.object("configmaps/shop/\($0)") }
         }
+
         #expect(writes(plan("namespaces/shop", source(10))).count == 1)
         let counts: [Int] = writes(plan("namespaces/shop", source(11))).map(\.count)
         #expect(counts == [2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 3])
@@ -180,11 +196,13 @@ import Testing
                 Samples.object(path, Samples.value(uid: path, owners: owners[path].map { [$0] } ?? [], spec: padding)))
             paths.append(path)
         }
+
         let whole = plan("namespaces/shop", source, limits: limits)
         let all = writes(whole)
         #expect(all.first?.first == "namespaces/shop")
         #expect(all.joined().sorted() == (paths + ["namespaces/shop"]).sorted())
         #expect(writes(plan("namespaces/shop", source.reversed(), limits: limits)) == all)
+
         for transaction in whole.transactions {
             #expect(transaction.count <= limits.operationsMax)
             let keyBytes: Int = transaction.map(\.key.count).reduce(0, +)
@@ -192,14 +210,22 @@ import Testing
             let bytes: Int = 3 * keyBytes + valueBytes
             #expect(bytes <= limits.bytesMax)
         }
+
+        // An object is written with its owner, or after it if their tree had to be split.
         let split = whole.packing.splitOwners.map { Samples.path(whole.selection.objects[$0].key) }
         for (path, owner) in owners {
             var top = owner
             while let next = owners[top] { top = next }
-            let own = try #require(all.firstIndex { $0.contains(path) })
-            let owners = try #require(all.firstIndex { $0.contains(owner) })
-            #expect(split.contains(top) ? owners <= own : owners == own)
+            let position = try #require(all.firstIndex { $0.contains(path) })
+            let ownerPosition = try #require(all.firstIndex { $0.contains(owner) })
+            if split.contains(top) {
+                #expect(ownerPosition <= position)
+            } else {
+                #expect(ownerPosition == position)
+            }
         }
+
+        // A second run writes exactly what an interrupted one has left.
         for done in 1...all.count {
             let live = Array(whole.transactions[..<done].joined())
             let rest = writes(plan("namespaces/shop", source, live: live, limits: limits))
@@ -226,6 +252,7 @@ import Testing
             }
             return !readability.doubts(live: Samples.byKey(live), fault: { Decodability.fault(of: $0, in: $1) }).isEmpty
         }
+
         let secrets = ["new", "old"].map { Samples.object("secrets/a/" + $0, Samples.encrypted($0)) }
         #expect(!isInDoubt("secrets/shop/a", Samples.encrypted("old"), live: secrets))
         #expect(isInDoubt("secrets/shop/a", Samples.encrypted("old"), live: [secrets[0]]))
@@ -261,11 +288,14 @@ import Testing
         let path = "configmaps/shop/a"
         let live = Samples.object(path, Samples.value(uid: "1", spec: "new"), revision: 9)
         let old = Samples.object(path, Samples.value(uid: "1"))
+
         #expect(try RevertPlan(old: old, live: live, expected: 9, title: "it").isNeeded)
         #expect(try !RevertPlan(old: live, live: live, expected: 8, title: "it").isNeeded, "a second run")
+
         let opaque = Samples.object(path, Samples.encrypted("a"))
         #expect(
             try RevertPlan(old: opaque, live: live, expected: nil, title: "it").notes.first?.contains("UID") == true)
+
         let refusals: [(StoredObject?, Int64?, String)] = [
             (nil, nil, "did not exist"), (old, 8, "changed at revision 9"),
             (Samples.object(path, Samples.value(uid: "2")), nil, "another UID"),

@@ -27,6 +27,7 @@ enum UndeleteSamples {
             "uid": .string(uid), "ownerReferences": .array(owners.map { ["uid": .string($0), "controller": true] }),
         ]
         if isTerminating { metadata["deletionTimestamp"] = "2026-01-31T12:00:00Z" }
+
         let object: JSONValue = [
             "apiVersion": .string(apiVersion), "kind": .string(kind), "metadata": metadata, "spec": spec,
         ]

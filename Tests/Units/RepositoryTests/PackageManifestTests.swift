@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import Testing
 
 /// Compares `Package.swift`, as SwiftPM evaluates it, with the sources.
@@ -26,17 +27,31 @@ import Testing
         let products = Set(manifest.products.map(\.name))
 
         // SwiftPM leaves the tests of a dependency out of the build.
-        for target in manifest.targets where !target.directory.hasPrefix("Tests/") {
+        for target in manifest.targets where !target.path.hasPrefix("Tests/") {
             let hasPrefix = ["Martlet", "CMartlet", "martlet"].contains(where: target.name.hasPrefix)
             #expect(hasPrefix || products.contains(target.name), "\(target.name)")
         }
+    }
+
+    @Test("each directory in a group of tests is a test target, because the Makefile runs them by directory")
+    func groups() throws {
+        let targets = try Self.manifest.get().targets
+        let declared = Set(targets.filter { $0.type == "test" }.map(\.path))
+
+        let groups = ["Computing", "Units", "FirstSteps", "Network", "Suites", "Servers"].map { "Tests/\($0)/" }
+        let directories = try groups.flatMap { group in
+            try FileManager.default.contentsOfDirectory(atPath: Repository.path(group)).map { group + $0 }
+        }
+
+        #expect(Set(directories).subtracting(declared) == [], "Package.swift must declare these")
+        #expect(declared.subtracting(directories) == ["Tests/Support/SerialRun"], "no tier runs these")
     }
 
     @Test("plain `swift test` finds no entry point of ours, with which it would run no test and succeed")
     func entryPoint() throws {
         let entryPoints = try SourceFile.all(in: "Tests").map(\.path).filter { $0.hasSuffix("/XCTMain.swift") }
         #expect(entryPoints == ["Tests/Support/EntryPoint/XCTMain.swift"])
-        #expect(try !Self.manifest.get().targets.contains { $0.directory.hasPrefix("Tests/Support/EntryPoint/") })
+        #expect(try !Self.manifest.get().targets.contains { $0.path.hasPrefix("Tests/Support/EntryPoint/") })
     }
 }
 
@@ -48,11 +63,10 @@ private struct Manifest: Decodable {
 
     struct Target: Decodable {
         let name: String
-        let path: String?
+        let type: String
+        let path: String
         /// Each dependency maps its kind to a list that begins with its name.
         let dependencies: [[String: [String?]]]
-
-        var directory: String { path ?? "Tests/" + name }
 
         var declaredModules: Set<String> {
             let names = dependencies.flatMap(\.values).compactMap { $0[0] }
@@ -60,7 +74,7 @@ private struct Manifest: Decodable {
         }
 
         func imports() throws -> Set<String> {
-            Set(try SourceFile.all(in: directory).flatMap(\.imports))
+            Set(try SourceFile.all(in: path).flatMap(\.imports))
         }
     }
 
@@ -77,7 +91,7 @@ private struct Manifest: Decodable {
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         process.arguments = [
             "MARTLET_FUZZ=1", "MARTLET_TESTS=", "MARTLET_PROGRAMS=",
-            "swift", "package", "--package-path", DocumentTests.root.path, "--scratch-path", scratch.path,
+            "swift", "package", "--package-path", Repository.root, "--scratch-path", scratch.path,
             "dump-package",
         ]
         process.standardOutput = output

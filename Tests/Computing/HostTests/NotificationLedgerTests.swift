@@ -17,6 +17,7 @@ import Testing
             var verdict = Verdict(findings: findings)
             verdict.coverage = Verdict.Coverage(hasLeader: true)
             change(&verdict.coverage)
+
             now += 120
             return ledger.note(verdict, ignoring: ignored, host: "h", now: now, patience: 180).map {
                 String($0.dropFirst("Martlet on h: ".count).prefix { $0 != "\n" })
@@ -41,10 +42,14 @@ import Testing
         #expect(timer.run(low) + timer.run(low) == [])
         #expect(timer.run(low) == ["WARNING: " + low.problem])
         #expect(timer.ledger.outbox.first?.hasSuffix("\nIt hurts.\nRun:\n$ mend\nRule: disk-space") == true)
+
         #expect(timer.announce(Self.finding("The disk of pi1 has only 300 MB free.")) == [])
+
+        // One run without the finding does not end it, but two in a row do.
         #expect(timer.run() + timer.run(low) + timer.run() == [])
         #expect(timer.run() == ["ENDED: " + low.problem])
-        #expect(timer.ledger.entries.isEmpty && timer.ledger.outbox.count == 2)
+        #expect(timer.ledger.entries.isEmpty)
+        #expect(timer.ledger.outbox.count == 2)
     }
 
     @Test("a restart, a slow card, elections and notes cause no message, and nothing for the disk")
@@ -52,8 +57,10 @@ import Testing
         var timer = Timer()
         let down = Self.finding("pi2 does not respond.", rule: .memberDown, .critical)
         #expect(timer.run(down) + timer.run(down) + timer.run() + timer.run() + timer.run(down) == [])
+
         for rule in NotificationLedger.quietRules { #expect(timer.announce(Self.finding("Slow.", rule: rule)) == []) }
         #expect(timer.announce(Self.finding("Noted.", .note)) == [])
+
         #expect(timer.ledger.lasting == NotificationLedger())
     }
 
@@ -61,8 +68,10 @@ import Testing
     func news() {
         var timer = Timer()
         _ = timer.announce(low)
+
         let other = Self.finding("The disk of pi2 has only 1 MB free.", of: "pi2")
         #expect(timer.run(low, other) + timer.run(low, other) + timer.run(low, other) == ["WARNING: " + other.problem])
+
         let full = Self.finding("The disk of pi1 is full.", .critical)
         #expect(timer.run(full, other) == ["CRITICAL: " + full.problem])
         #expect(timer.run(low, other) + timer.run(full, other) == [])
@@ -72,6 +81,7 @@ import Testing
     func unseen(reason: Int) {
         var timer = Timer()
         _ = timer.announce(low)
+
         for _ in 0..<5 {
             let messages = timer.run { coverage in
                 coverage.hasLeader = reason != 0
@@ -80,6 +90,7 @@ import Testing
             }
             #expect(messages == [])
         }
+
         #expect(timer.run() + timer.run() == ["ENDED: " + low.problem])
     }
 
@@ -87,12 +98,17 @@ import Testing
     func reboot() throws {
         var timer = Timer()
         _ = timer.announce(low)
+
+        // The reboot keeps only what was saved, and the clock starts again.
         timer.ledger = try NotificationLedger(json: timer.ledger.lasting.json)
         timer.now = 5
         timer.ledger.enter(boot: "second", now: timer.now)
         var ignoring = timer
-        #expect(timer.announce(low) == [] && timer.ledger.outbox.count == 1)
+
+        #expect(timer.announce(low) == [])
+        #expect(timer.ledger.outbox.count == 1)
         #expect(timer.run() + timer.run() == ["ENDED: " + low.problem])
+
         ignoring.ignored = ["disk-space"]
         #expect(ignoring.run() + ignoring.run() + ignoring.run() == [])
     }
@@ -101,8 +117,11 @@ import Testing
     func scans() {
         var timer = Timer()
         #expect(timer.ledger.isScanDue(now: timer.now))
+
         _ = timer.run()
-        #expect(!timer.ledger.isScanDue(now: timer.now + 3599) && timer.ledger.isScanDue(now: timer.now + 3600))
+        #expect(!timer.ledger.isScanDue(now: timer.now + 3599))
+        #expect(timer.ledger.isScanDue(now: timer.now + 3600))
+
         _ = timer.run(Self.finding("Broken.", rule: ObjectCheck.rule))
         #expect(timer.ledger.isScanDue(now: timer.now))
     }
@@ -112,8 +131,12 @@ import Testing
         var timer = Timer()
         let messages = timer.announce(
             Self.finding("(https://me:p@ss@host/x) \u{1b}" + String(repeating: "é", count: 9000)))
+
         #expect(messages.first?.hasPrefix("WARNING: (https://host/x) ") == true)
-        #expect(timer.ledger.outbox.allSatisfy { $0.utf8.count < 4000 && !$0.contains("\u{1b}") })
+        for message in timer.ledger.outbox {
+            #expect(message.utf8.count < 4000)
+            #expect(!message.contains("\u{1b}"))
+        }
     }
 
     @Test(arguments: [

@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import Testing
 
 /// Checks the rules of docs/internals/architecture.md for the directories of `Sources`.
@@ -11,7 +12,7 @@ import Testing
     /// A level of the target `Server` uses only its own types, and those of the levels before it.
     private static let serverLevels = ["Runtime", "Settings", "State", "Services", "Member"]
 
-    private let sources = DocumentTests.root.path + "/Sources/"
+    private let sources = Repository.path("Sources/")
 
     private func files(in layer: String) throws -> [SourceFile] {
         try SourceFile.all(in: "Sources/" + layer).filter { !$0.path.contains("Generated/") }

@@ -24,6 +24,7 @@ import Testing
     @Test func severalMembersFollowTheFlagsOrNameOneBumpForAll() throws {
         #expect(try numbering(Self.step + 499, isAlone: false).skippedRevisions(after: 500) == 0)
         #expect(try numbering(Self.step + 500, isAlone: false, isUnused: true).skippedRevisions(after: 500) == 0)
+
         for (revision, steps) in [(Self.step + 500, 2), (2 * Self.step + 400, 3), (2 * Self.step + 600, 3)] {
             let enough = Int64(steps) * Self.step
             let error = #expect(throws: (any Error).self) {
@@ -32,6 +33,7 @@ import Testing
             #expect(String(describing: error).contains("--bump-revision \(enough),"))
             #expect(try numbering(revision, isAlone: false, bump: enough).skippedRevisions(after: 500) == 0)
         }
+
         #expect(throws: (any Error).self) { try numbering(.max, isAlone: false).skippedRevisions(after: 1) }
     }
 

@@ -1,19 +1,19 @@
 import Foundation
+import MartletRepository
 
 /// A Swift file of this repository, for the tests of rules that the compiler cannot enforce.
 struct SourceFile {
     /// The path from the root of the repository.
     let path: String
-    private let text: String
+    let text: String
 
     /// Returns the Swift files in a directory and its subdirectories.
     static func all(in directory: String) throws -> [SourceFile] {
-        let root = DocumentTests.root.path
-        let names = try FileManager.default.subpathsOfDirectory(atPath: "\(root)/\(directory)")
+        let names = try FileManager.default.subpathsOfDirectory(atPath: Repository.path(directory))
 
         return try names.filter { $0.hasSuffix(".swift") }.map { name in
             let path = "\(directory)/\(name)"
-            return SourceFile(path: path, text: try String(contentsOfFile: "\(root)/\(path)", encoding: .utf8))
+            return SourceFile(path: path, text: try Repository.text(of: path))
         }
     }
 
