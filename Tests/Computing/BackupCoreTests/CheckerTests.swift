@@ -22,6 +22,7 @@ import Testing
         cluster = SimulatedCluster(number: 0, history: 7, log: SimulatedLog(records: records), past: SimulatedPast())
         writtenSeconds = world.now / 1000
         world.now += 100_000
+
         let schedule = Rig().schedule
         process = SimulatedProcess(
             number: 1, schedule: schedule, backlog: ChangeBacklog(), startTime: world.now, clockErrorSeconds: 0)
@@ -29,6 +30,7 @@ import Testing
         process.shownTerm = process.term
         process.chainTerm = process.term
         process.status.lossSince = process.milliseconds(at: world.now)
+
         let leader = SimulatedMember(cluster, id: MemberID(1), rule: schedule.rule)
         leader.applied = cluster.log.lastIndex
         leader.process = process
@@ -54,6 +56,7 @@ import Testing
         for index in 1..<400 { putSnapshot(history: 8, at: UInt64(index)) }
         if !isLagging { process.status.lossSince = nil }
         world.location.noteDamage(at: world.now)
+
         #expect(!objects(afterSeconds: 33 * 4))
         #expect(objects(afterSeconds: 70 * 4) != isLagging)
         #expect(objects(afterSeconds: 1))
@@ -61,6 +64,7 @@ import Testing
 
     @Test func leaderHasOneListingToFindAClonesFirstSnapshot() {
         #expect(!objects(afterSeconds: 10))
+
         putSnapshot(at: 2)
         #expect(!objects(afterSeconds: 33 * 4))
         #expect(objects(afterSeconds: 1))

@@ -23,20 +23,22 @@ import Testing
     }
 
     /// A leader takes a snapshot each minute, from second 20 on.
-    /// With the eleventh, it removes the first. Before it removes the second, its peer gives a new answer.
+    /// With the eleventh, it removes the first. Before it removes the second, its peer gives a new response.
     private func pruning(interruptedBy news: [PeerAnnouncement]) -> Rig {
         let rig = pair()
         rig.start()
         rig.run(seconds: 620)
         #expect(rig.snapshotCount == 10)
+
         rig.responses = response(keep: 2)
         rig.afterRemoval = {
             rig.afterRemoval = nil
             rig.responses = news
-            // An answer of less than a second ago would count as fresh.
+            // A response of less than a second ago would count as fresh.
             rig.member.milliseconds += 1000
             rig.runRound(.changes)
         }
+
         rig.run(seconds: 10)
         #expect(rig.afterRemoval == nil, "nothing was removed")
         return rig
@@ -57,6 +59,7 @@ import Testing
         let rig = Rig(snapshotSeconds: 60, keep: 60)
         rig.start()
         rig.run(seconds: 3700)
+
         let chain = try #require(rig.files.last?.name.chain)
         let ahead = rig.last.index.rawValue + 40
         let cloned = [
@@ -64,15 +67,18 @@ import Testing
             name(.changes, ahead + 1, in: chain, at: rig.member.seconds + 410),
         ]
         rig.files += cloned.map { BackupFile($0, sizeBytes: 600) }
+
         rig.dropsSnapshots = true
         rig.run(seconds: 390)
         rig.dropsSnapshots = false
+
         let oldest = rig.files.first { $0.name.kind == .snapshot }?.name
         var fewest = rig.snapshotCount
         for _ in 0..<20 {
             rig.run(seconds: 10)
             fewest = min(fewest, rig.snapshotCount)
         }
+
         #expect(!rig.files.contains { $0.name == oldest }, "nothing was removed")
         #expect(fewest == 60)
     }
@@ -82,6 +88,7 @@ import Testing
         let names = (1...4).map { name(.snapshot, UInt64(10 * $0), in: chain, at: Rig.monday + 60 * $0) }
         let branch = Branch(entry: EntryID(term: Term(2), index: LogIndex(50)))
         let retention = BackupRetention(.leader, history: 7, branch: branch, counts: .init(newest: 2))
+
         #expect(retention.expired(among: names, newest: names[1]) == [names[0], names[1]])
     }
 
@@ -92,14 +99,17 @@ import Testing
         rig.member.leader = MemberID(2)
         rig.isDown = true
         rig.start()
+
         for lagSeconds in [5000, 5012] {
             rig.responses = response(keep: 2, lagSeconds: lagSeconds)
             rig.run(seconds: 10)
         }
+
         rig.member.leader = rig.member.id
         rig.member.leadingTerm = term
         rig.start()
         rig.run(seconds: 10)
+
         #expect(rig.lagSeconds >= 5012 + 20)
     }
 }

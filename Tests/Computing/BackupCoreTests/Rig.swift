@@ -1,11 +1,11 @@
 import MartletBackupCore
 import MartletPrimitives
 
-/// One leader's turn and a location that answers at once, in simulated time. It counts what a bucket would charge.
+/// One leader's turn and a location that responds at once, in simulated time. It counts what a bucket would charge.
 final class Rig {
     /// A name in a listing of Amazon S3, with its date, tag, size and storage class.
     static let listedBytes = 330
-    /// The headers of a request, and those of its answer.
+    /// The headers of a request, and those of its response.
     static let headerBytes = 400
     static let monday = 1_769_385_600
 
@@ -46,6 +46,7 @@ final class Rig {
             rule: RetentionRule(.init(newest: keep), intervalSeconds: snapshotSeconds),
             changesMilliseconds: isContinuous ? 10_000 : 0,
             isEncrypted: isEncrypted, isBucket: isBucket)
+
         let lineage = BackupLineage(history: 7, branch: Branch(entry: last))
         member = BackupMember(id: MemberID(1), lineage: lineage, milliseconds: 0, seconds: Self.monday)
         member.storeBytes = 50_000
@@ -86,6 +87,7 @@ final class Rig {
         last = EntryID(term: last.term, index: last.index.advanced(by: 1))
         member.revision += 1
         member.lineage.branch = Branch(entry: last)
+
         let payload = Bytes([UInt8](repeating: 0, count: payloadBytes))
         let batch = ChangeBatch(
             entries: [Entry(term: last.term, index: last.index, payload: payload)], seconds: member.seconds,
@@ -102,6 +104,7 @@ final class Rig {
             peersNote = step.effects.peersNote ?? peersNote
             lagNote = step.effects.lagNote ?? lagNote
             if step.effects.wakesOtherLane { due[lane.other] = 0 }
+
             if case .wait(let milliseconds) = step.action {
                 due[lane] = member.milliseconds + milliseconds
                 return
@@ -115,8 +118,10 @@ final class Rig {
         if case .openImage = action {
             return .opened(BackupMoment(entry: last, revision: member.revision, seconds: member.seconds))
         }
+
         if isDown { return .failed(BackupFailure(.other, "down")) }
         charge()
+
         switch action {
         case .list(let scope):
             let listed = list(scope)
@@ -161,9 +166,11 @@ final class Rig {
             guard room.freeBytes - bytes >= room.reserveBytes else { return .failed(BackupFailure(.full, "no room")) }
             lowestFreeBytes = min(lowestFreeBytes, room.freeBytes - bytes)
         }
+
         uploadedBytes += bytes
         let receipt = BackupReceipt(name: name, sizeBytes: bytes, sha256: [])
         if dropsSnapshots, name.kind == .snapshot { return .failed(BackupFailure(.other, "reset", receipt: receipt)) }
+
         let earlier = files.lastIndex { $0.name.first <= name.first }
         files.insert(BackupFile(name, sizeBytes: bytes), at: earlier.map { $0 + 1 } ?? 0)
         return .written(receipt)

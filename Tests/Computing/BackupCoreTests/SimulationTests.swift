@@ -10,6 +10,7 @@ import Testing
             #expect(report.violation == nil, "\(report.failureText ?? "")")
             counters.merge(report.counters, uniquingKeysWith: +)
         }
+
         let kinds = [
             "chains resumed", "files removed", "files of ended histories removed", "ended histories that live on",
             "writes without room", "forks noticed", "the backup location has lost backups", "mishap rehearsal",
@@ -20,7 +21,8 @@ import Testing
 
     @Test func sameSeedSameRun() {
         let runs = (0..<2).map { _ in BackupSimulation.run(seed: 7) }
-        #expect(runs[0].steps == runs[1].steps && runs[0].counters == runs[1].counters)
+        #expect(runs[0].steps == runs[1].steps)
+        #expect(runs[0].counters == runs[1].counters)
     }
 
     @Test(arguments: BackupBug.allCases) func findsPlantedBug(_ bug: BackupBug) {

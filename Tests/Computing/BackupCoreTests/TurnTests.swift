@@ -2,6 +2,7 @@ import MartletBackupCore
 import MartletPrimitives
 import Testing
 
+/// Tests a leader's decisions about backups, in simulated time.
 @Suite struct TurnTests {
     private static let day = 86_400
 
@@ -21,10 +22,14 @@ import Testing
         let rig = Rig(snapshotSeconds: snapshotSeconds, keep: Self.day / snapshotSeconds)
         rig.start()
         rig.run(seconds: Self.day)
-        (rig.uploadedBytes, rig.downloadedBytes) = (0, 0)
+
+        rig.uploadedBytes = 0
+        rig.downloadedBytes = 0
         rig.run(seconds: Self.day - 600)
         #expect(rig.downloadedBytes <= 10 * rig.uploadedBytes)
-        #expect(rig.snapshotCount == Self.day / snapshotSeconds && rig.lagSeconds == 0)
+        #expect(rig.snapshotCount == Self.day / snapshotSeconds)
+        #expect(rig.lagSeconds == 0)
+
         rig.run(seconds: 3600, isWriting: false)
         rig.requests = 0
         rig.run(seconds: Self.day, isWriting: false)
@@ -36,10 +41,13 @@ import Testing
         func chains() -> Int { Set(rig.files.map(\.name.chain)).count }
         rig.start()
         rig.run(seconds: 3000)
+
+        // An incremental file loses its last byte.
         rig.files[100].sizeBytes = 599
         rig.run(seconds: 900, isWriting: isWriting)
         // The hourly snapshot may have healed the chain before the audit.
         #expect(chains() == 2 || rig.snapshotCount == 2)
+
         rig.files = []
         rig.run(seconds: isWriting ? 10 : 120, isWriting: isWriting)
         #expect(rig.snapshotCount == 1)
@@ -50,17 +58,23 @@ import Testing
         rig.start()
         rig.run(seconds: 100)
         #expect(rig.lagNote == .missing)
+
         rig.isDown = true
         rig.run(seconds: 100)
         let note = rig.lagNote
         rig.run(seconds: 900)
-        #expect(note != .missing && rig.lagNote == note)
+        #expect(note != .missing)
+        #expect(rig.lagNote == note)
+
         rig.start()
         rig.run(seconds: 10)
         #expect(rig.lagSeconds >= 1000)
+
         rig.isDown = false
         rig.run(seconds: 20)
-        #expect(rig.lagSeconds == 0 && rig.lagNote == .missing && rig.snapshotCount == 2)
+        #expect(rig.lagSeconds == 0)
+        #expect(rig.lagNote == .missing)
+        #expect(rig.snapshotCount == 2)
     }
 
     @Test func refusedSnapshotIsRepeatedAsSoonAsChangesAreTakenAgain() {
@@ -68,10 +82,13 @@ import Testing
         rig.isFull = true
         rig.start()
         rig.run(seconds: 40)
-        #expect(rig.files.isEmpty && rig.lagSeconds > 0)
+        #expect(rig.files.isEmpty)
+        #expect(rig.lagSeconds > 0)
+
         rig.isFull = false
         rig.run(seconds: 10)
-        #expect(rig.snapshotCount == 1 && rig.lagSeconds == 0)
+        #expect(rig.snapshotCount == 1)
+        #expect(rig.lagSeconds == 0)
     }
 
     @Test func nextLeaderGoesOnFromItsLeadersLag() {
@@ -80,9 +97,11 @@ import Testing
         rig.member.leader = MemberID(2)
         rig.responses = [announcement(keep: 2, lagSeconds: 5000)]
         rig.isDown = true
+
         rig.start()
         rig.run(seconds: 10)
         #expect(rig.lagSeconds == 0)
+
         rig.member.leader = rig.member.id
         rig.member.leadingTerm = term
         rig.run(seconds: 10)
@@ -94,12 +113,14 @@ import Testing
         rig.start()
         rig.run(seconds: 600)
         #expect(rig.snapshotCount == 10, "nothing goes before the member has answered")
+
         rig.responses = [announcement(keep: 5)]
         rig.run(seconds: 600)
         rig.responses = []
         rig.start()
         rig.run(seconds: 600)
         #expect(rig.snapshotCount == 5)
+
         // A member of release 0.4.0 does not tell its numbers.
         rig.responses = [
             PeerAnnouncement(id: MemberID(2), announcement: BackupAnnouncement(decoding: Bytes([1, 0] as [UInt8])))
@@ -108,30 +129,42 @@ import Testing
         #expect(rig.snapshotCount == 2)
     }
 
-    @Test func unreadableListOfPeersMeansThatTheyMayEncrypt() throws {
+    @Test func unreadableListOfPeersMeansThatTheyMayEncrypt() {
         let writer = pair()
         writer.responses = [announcement(keep: 2)]
         writer.start()
         writer.run(seconds: 10)
-        guard case .text(let sound) = writer.peersNote else { throw CancellationError() }
+        guard case .text(let sound) = writer.peersNote else {
+            Issue.record("the list of peers was not saved: \(writer.peersNote)")
+            return
+        }
+
         let damaged = [String(sound.dropLast(2)) + "1\n", String(sound.prefix(13)), "", "\u{0}\u{0}", "2\nx\n"]
         for note in damaged.map(BackupNote.text) + [.unreadable] {
             let rig = pair()
             rig.peersNote = note
             rig.start()
             rig.run(seconds: 100)
-            #expect(rig.files.isEmpty && rig.status.facts.unknownRecipients == "m2" && rig.peersNote == note)
+
+            // m2 may encrypt, so nothing is written until it responds.
+            #expect(rig.files.isEmpty)
+            #expect(rig.status.facts.unknownRecipients == "m2")
+            #expect(rig.peersNote == note)
+
             rig.responses = [announcement(keep: 2)]
             rig.run(seconds: 20)
-            #expect(rig.snapshotCount == 1 && rig.peersNote == .text(sound))
+            #expect(rig.snapshotCount == 1)
+            #expect(rig.peersNote == .text(sound))
         }
+
         // The last is a file of release 0.4.0.
         for (note, isWritten) in [(BackupNote.missing, true), (.text(sound), true), (.text("2\n"), false)] {
             let rig = pair()
             rig.peersNote = note
             rig.start()
             rig.run(seconds: 100)
-            #expect(rig.files.isEmpty != isWritten && rig.status.facts.unknownRecipients.isEmpty)
+            #expect(rig.files.isEmpty != isWritten)
+            #expect(rig.status.facts.unknownRecipients.isEmpty)
         }
     }
 
@@ -143,12 +176,15 @@ import Testing
             rig.files.append(
                 BackupFile(BackupName(member: MemberID(5), history: 8, end: end, isEncrypted: false), sizeBytes: 700))
         }
+
         addOther(9000, at: Rig.monday - 100)
         rig.start()
         rig.run(seconds: 200)
+
         if isWriting { addOther(9001, at: rig.member.seconds) }
         rig.start()
         rig.run(seconds: 10)
+
         #expect(rig.status.facts.mayHaveLostData != isWriting)
         #expect(rig.status.facts.others.map(\.sizeBytes) == [isWriting ? 1400 : 700])
     }

@@ -5,16 +5,16 @@ import MartletSystemIO
 
 @testable import MartletDataTransfer
 
-/// A temporary folder with the data directory `data`, whose files are made up.
+/// A temporary directory with the data directory `data`, whose files are made up.
 struct DirectoryFixture {
     let root: TemporaryDirectory
     let files = SystemFileSystem()
-    /// `--wal-dir`, relative to the folder.
+    /// `--wal-dir`, relative to the temporary directory.
     var logFlag = ""
     var canRenameAcrossDirectories = true
     var canLinkAndExchange = true
 
-    /// - Parameter entries: `PATH/` for a folder, `PATH>TARGET` for a link, `PATH=WORD` for a file.
+    /// - Parameter entries: `PATH/` for a directory, `PATH>TARGET` for a symlink, `PATH=WORD` for a file.
     init(_ entries: [String]) throws {
         // Thousands of syncs take long on a disk.
         root = try (try? TemporaryDirectory(in: "/dev/shm")) ?? TemporaryDirectory()
@@ -34,6 +34,7 @@ struct DirectoryFixture {
             path += "/" + name
             try files.createDirectory(path)
         }
+
         if entry.contains(">") { try DurableSteps().link(root.path(parts[0]), to: root.path(parts[1])) }
         if entry.hasSuffix("=notice") {
             return try files.create(root.path(parts[0]), "Martlet uses this data directory.")
@@ -48,14 +49,20 @@ struct DirectoryFixture {
         return directory
     }
 
-    /// Runs `body` on a directory that crashes after a number of changes. Returns whether it came to its end before.
+    /// Runs `body` on a directory that crashes after a number of changes. Returns whether it finished first.
     func run(changes: Int, _ body: (DataDirectory) throws -> Void) throws -> Bool {
-        var (directory, left) = (directory, changes)
+        var directory = directory
+        var left = changes
         directory.steps.beforeChange = {
             if left == 0 { throw CancellationError() }
             left -= 1
         }
-        do { try body(directory) } catch is CancellationError { return false }
+
+        do {
+            try body(directory)
+        } catch is CancellationError {
+            return false
+        }
         return true
     }
 

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MartletDataTransfer
 
+/// Tests that a conversion from or to etcd replaces the files of a data directory as a whole.
 @Suite struct DirectorySwitchTests {
     enum Place: CaseIterable { case plain, separateLog, logSpelledOut, linksToOtherDisks }
 
@@ -14,6 +15,7 @@ import Testing
         var fixture = try DirectoryFixture(
             (place == .linksToOtherDisks ? links : [])
                 + ["data/member/snap/db=old", "data/member/snap/1.snap=old", log + "/1.wal=old", log + "/2.wal=old"])
+
         fixture.logFlag = place == .separateLog || place == .logSpelledOut ? log : ""
         fixture.canRenameAcrossDirectories = place != .linksToOtherDisks
         fixture.canLinkAndExchange = place != .linksToOtherDisks
@@ -39,20 +41,29 @@ import Testing
             func words() -> [String?] {
                 ["data/member/snap/db", "data/member/snap/1.snap", log + "/1.wal", log + "/2.wal"].map(fixture.word)
             }
-            let (old, new): ([String?], [String?]) = (["old", "old", "old", "old"], ["new", "new", "new", nil])
+            let old: [String?] = ["old", "old", "old", "old"]
+            let new: [String?] = ["new", "new", "new", nil]
+
             let isComplete = try fixture.run(changes: changes) { try convert(direction, $0) }
+
             // An etcd that starts now must find all its files, or a store that it cannot open.
             let etcd = direction == .fromEtcd ? old : new
-            #expect(words()[0] != nil && (words()[0] != etcd[0] || words() == etcd), "after \(changes) changes")
+            #expect(words()[0] != nil, "after \(changes) changes")
+            if words()[0] == etcd[0] { #expect(words() == etcd, "after \(changes) changes") }
+
             try DirectorySwitch.recover(fixture.directory)
             #expect(words() == old || words() == new, "after \(changes) changes")
             #expect(try fixture.paths(of: "old").count == 4, "after \(changes) changes")
             #expect(try (fixture.paths(of: "old") + fixture.paths(of: "new")).allSatisfy { !$0.contains(".part") })
+
             results.append(words()[0])
             if isComplete { break }
         }
-        #expect(
-            results.first == "old" && results.drop { $0 == "old" }.allSatisfy { $0 == "new" } && results.last == "new")
+
+        // One step decides: an earlier crash leaves the old files, and a later one the new files.
+        #expect(results.first == "old")
+        #expect(results.drop { $0 == "old" }.allSatisfy { $0 == "new" })
+        #expect(results.last == "new")
     }
 
     @Test("an interrupted switch is not completed without its log")
@@ -61,9 +72,11 @@ import Testing
             var (fixture, _) = try fixture(.separateLog)
             _ = try fixture.run(changes: changes) { try convert(.toEtcd, $0) }
             guard try DirectorySwitch.isHalfDone(fixture.directory) else { continue }
+
             fixture.logFlag = ""
             #expect(throws: TransferError.self) { try DirectorySwitch.recover(fixture.directory) }
-            return #expect(fixture.word("data/member/snap/db") == "old")
+            #expect(fixture.word("data/member/snap/db") == "old")
+            return
         }
     }
 
@@ -89,7 +102,9 @@ import Testing
         let work = "data/\(direction)-etcd.part"
         let fixture = try DirectoryFixture(entries.map { $0.hasPrefix("W") ? work + $0.dropFirst() : "data/" + $0 })
         try fixture.files.create(fixture.root.path(work + "/wal-dir"), Bytes())
+
         try fixture.directory.settle()
+
         #expect(try fixture.paths(of: "right") == ["data/member/snap/db", "data/member/wal/1.wal"])
         #expect(try !fixture.files.exists(fixture.root.path(work)))
     }

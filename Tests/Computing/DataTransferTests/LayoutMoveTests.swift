@@ -5,8 +5,9 @@ import Testing
 
 @testable import MartletDataTransfer
 
+/// Tests how the data directories of releases 0.1 and 0.2 move to today's layout.
 @Suite struct LayoutMoveTests {
-    /// A directory of an earlier version, and the real places of its store and log after the move.
+    /// A directory of an earlier version, and the real paths of its store and log after the move.
     struct Shape: CustomTestStringConvertible {
         let testDescription: String
         var entries: [String]
@@ -39,7 +40,8 @@ import Testing
             shape.entries + ["data/store/data.mdb=store", "data/store/data.mdb-lock=x", "data/store/damaged=x"]
                 + ["1.wal=first", "2.wal=second", "synced.mark=mark"].map { "\(shape.earlierLog)/\($0)" })
         fixture.logFlag = shape.logFlag
-        (fixture.canRenameAcrossDirectories, fixture.canLinkAndExchange) = (!shape.isOtherDisk, !shape.isOtherDisk)
+        fixture.canRenameAcrossDirectories = !shape.isOtherDisk
+        fixture.canLinkAndExchange = !shape.isOtherDisk
         return fixture
     }
 
@@ -59,9 +61,11 @@ import Testing
                 // etcd starts only if `member` is no file and has no foreign store.
                 #expect(fixture.word("data/member") != nil || fixture.word("data/member/snap/db") != nil)
             }
+
             _ = try fixture.run(changes: changes / 2) { try $0.settle() }
             try fixture.directory.settle()
             fixture.directory.linkEarlierPaths()
+
             #expect(try fixture.directory.content() == .martlet)
             #expect(try fixture.paths(of: "store") == [shape.store + "/db"], "after \(changes) changes")
             for (name, word) in [("1.wal", "first"), ("2.wal", "second"), ("synced.mark", "mark")] {
@@ -69,8 +73,12 @@ import Testing
                 #expect(try fixture.files.exists("\(fixture.directory.log)/\(name)"))
                 #expect(fixture.word("\(shape.earlierLog)/\(name)") == word)
             }
-            #expect(fixture.word("data/member/snap/db") == "store" && fixture.word("data/store/data.mdb") == "store")
-            #expect(fixture.word("data/member/snap/damaged") != nil && fixture.word("data/store/damaged") != nil)
+
+            #expect(fixture.word("data/member/snap/db") == "store")
+            #expect(fixture.word("data/store/data.mdb") == "store")
+            #expect(fixture.word("data/member/snap/damaged") != nil)
+            #expect(fixture.word("data/store/damaged") != nil)
+
             #expect(try fixture.directory.settle() == [])
             #expect(try fixture.files.list(fixture.root.path("data")).allSatisfy { !$0.hasSuffix(".part") })
             if isComplete { break }
@@ -81,7 +89,9 @@ import Testing
     func wipe() throws {
         let fixture = try started()
         fixture.files.removeTree(fixture.root.path("data/member"))
+
         try fixture.directory.settle()
+
         #expect(try fixture.directory.content() == .nothing)
         #expect(try fixture.paths(of: "store") + fixture.paths(of: "first") == [])
     }
@@ -93,11 +103,14 @@ import Testing
         for entry in ["store/data.mdb=store", "wal/1.wal=first", "wal/2.wal=second"] {
             try fixture.add("data/" + entry)
         }
+
         try fixture.directory.settle()
         fixture.directory.linkEarlierPaths()
+
         #expect(try fixture.paths(of: "store") == ["data/member/snap/db"])
         #expect(try fixture.paths(of: "first") == ["data/member/wal/1.wal"])
-        #expect(fixture.word("data/store/data.mdb") == "store" && fixture.word("data/wal/1.wal") == "first")
+        #expect(fixture.word("data/store/data.mdb") == "store")
+        #expect(fixture.word("data/wal/1.wal") == "first")
     }
 
     @Test(
@@ -118,6 +131,7 @@ import Testing
     func refusals(_ entries: [String]) throws {
         let fixture = try DirectoryFixture(entries)
         let before = try fixture.paths(of: "kept") + fixture.paths(of: "other")
+
         #expect(throws: TransferError.self) { try fixture.directory.settle() }
         #expect(try fixture.paths(of: "kept") + fixture.paths(of: "other") == before)
     }
@@ -125,8 +139,10 @@ import Testing
     @Test("a new member uses a disk that waits at an earlier path")
     func waitingDisk() throws {
         let fixture = try DirectoryFixture(["disk/", "data/wal>disk", "data/member=notice"])
+
         try fixture.directory.settle()
         try fixture.add("data/member/wal/1.wal=first")
+
         #expect(try fixture.paths(of: "first") == ["disk/1.wal"])
     }
 
@@ -134,8 +150,10 @@ import Testing
     func sharedMember() throws {
         let fixture = try DirectoryFixture(["disk/snap/", "data/member>disk", "other/member>disk"])
         let other = DataDirectory(fixture.root.path("other"), logDirectory: "")
+
         let lock = try fixture.directory.lock()
         #expect(throws: IOError.self) { try other.lock() }
+
         lock.release()
         try other.lock().release()
     }

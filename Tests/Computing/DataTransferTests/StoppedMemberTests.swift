@@ -7,6 +7,7 @@ import Testing
 
 @testable import MartletDataTransfer
 
+/// Tests which entries of a stopped member's log a conversion applies.
 @Suite struct StoppedMemberTests {
     private func put(id: UInt64) -> Bytes {
         InternalRaftRequest.encode(
@@ -22,6 +23,7 @@ import Testing
             store.setMeta(MetaKeys.member(id), MemberCodec.encode(ClusterMember(id: id, name: "", peerURLs: ["\(id)"])))
         }
         store.entryApplied(index: LogIndex(1), term: Term(1))
+
         return try StoppedMember(
             store: store, backend: backend, identity: .init(clusterID: 1, memberID: MemberID(1)),
             hardState: HardState(term: Term(2), vote: MemberID(2), commit: LogIndex(commit)),
@@ -31,6 +33,7 @@ import Testing
     @Test("a member of a cluster keeps its vote, and neither applies nor drops entries after its commit index")
     func undecided() throws {
         let member = try member(voters: 1...3, commit: 3)
+
         #expect(member.undecided.map(\.index.rawValue) == [4, 5])
         #expect(member.state.store.numbers().persistedRevision == 3)
         #expect(member.hardState == HardState(term: Term(2), vote: MemberID(2), commit: LogIndex(3)))
@@ -39,7 +42,8 @@ import Testing
     @Test("the only voter applies its whole log")
     func onlyVoter() throws {
         let member = try member(voters: 1...1, commit: 3)
-        #expect(member.undecided.isEmpty && member.state.store.numbers().persistedRevision == 5)
+        #expect(member.undecided.isEmpty)
+        #expect(member.state.store.numbers().persistedRevision == 5)
     }
 
     @Test("a removed member is refused")
@@ -49,6 +53,7 @@ import Testing
     func stateHash() throws {
         let state = try member(voters: 1...3, commit: 5).state
         #expect(state.store.stateHash == 0)
+
         for (index, id) in [(6, 9), (7, 0)] as [(UInt64, UInt64)] {
             _ = try state.apply(index: LogIndex(index), term: Term(3), payload: put(id: id), now: 0)
             #expect(state.store.stateHash != 0)

@@ -32,6 +32,7 @@ struct ValueSearchTests {
             [landmark, original, landmark, refused],
             [original, landmark, put("damaged", "", keepsValue: true), refused],
         ]
+
         for log in logs { #expect(try search(log) == ValueSearch.Match(value: "wrong", isCertain: false)) }
     }
 

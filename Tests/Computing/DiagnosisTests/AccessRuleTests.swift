@@ -11,12 +11,14 @@ struct AccessRuleTests {
             var member = ObservedMember(
                 id: "\(number)", name: "m\(number)", isLearner: false, peerURLs: [urls[number - 1]],
                 clientURLs: ["https://h\(number):2379"])
+
             var report = MemberReport()
             report.leader = "1"
             report.appliedIndex = 10
             report.access.hasOwnAuthority = true
             report.access.givenPeerURLs = member.peerURLs
             report.access.dialledURLs = urls.filter { !member.peerURLs.contains($0) }
+
             member.responds = true
             member.report = report
             return member
@@ -26,6 +28,7 @@ struct AccessRuleTests {
     private func findings(dead: [String] = [], _ change: (inout ObservedMember) -> Void = { _ in }) -> [Finding] {
         var cluster = cluster
         change(&cluster.members[2])
+
         var examination = Examination(cluster)
         examination.checkCluster()
         let all = cluster.members.flatMap { $0.clientURLs + $0.peerURLs }
@@ -38,18 +41,22 @@ struct AccessRuleTests {
     @Test("a firewall before the peer ports and a stale flag are no problem while the members dial each other")
     func healthy() {
         #expect(findings(dead: cluster.members.flatMap(\.peerURLs)).isEmpty)
+
         let stale = findings { $0.report?.access.givenPeerURLs = ["https://earlier:2380"] }
         #expect(stale.isEmpty)
     }
 
-    @Test func deadPeerURL() {
+    @Test func deadPeerURL() throws {
         let closed = findings(dead: ["https://h3:2380"]) { $0.report?.access.borrowers = ["1", "2"] }
-        #expect(closed.map(\.rule) == ["peer-url-dead"] && closed[0].remedy.contains("firewall"))
+        try #require(closed.map(\.rule) == ["peer-url-dead"])
+        #expect(closed[0].remedy.contains("firewall"))
+
         let moved = findings {
             $0.report?.access.borrowers = ["1"]
             $0.report?.access.givenPeerURLs = ["https://new:2380"]
         }
         #expect(moved.map(\.command) == ["martletctl member update 3 --peer-urls=https://new:2380"])
+
         #expect(findings(dead: ["https://second:2380"]) { $0.peerURLs.append("https://second:2380") }.count == 1)
     }
 
@@ -74,6 +81,7 @@ struct AccessRuleTests {
                     ClientCertificateReport(name: name, address: "", endTime: 20 * 86_400)
                 ]
             }
+
             #expect(found.map(\.command) == ["martletctl certificate issue \(word) --out-dir DIRECTORY --renew"])
             #expect(found.map(\.severity) == [.warning])
         }
@@ -89,8 +97,10 @@ struct AccessRuleTests {
             return examination.findings.filter { $0.rule == "peer-url-dead" }.map(\.command)
         }
         #expect(commands().isEmpty)
+
         cluster.members[2].report?.access.dialledURLs = ["https://h1:2380", "https://new:2380"]
         #expect(commands() == ["martletctl member update 2 --peer-urls=https://new:2380"])
+
         // A member that cannot connect to the silent one has that URL from an attempt of long ago.
         cluster.members[2].report?.peerFailures = [PeerFailure(member: "2", reason: "connection refused")]
         #expect(commands().isEmpty)
@@ -101,11 +111,15 @@ struct AccessRuleTests {
         let urls = ["https://h3:2380", "https://h3:2379"]
         let forwarded = findings { $0.report?.access.foreignURLs = urls }
         #expect(forwarded.isEmpty)
+
         let lost = findings(dead: urls) {
             $0.report?.access.foreignURLs = urls
             $0.report?.access.borrowers = ["1", "2"]
         }
         #expect(lost.map(\.rule) == ["peer-url-dead", "client-url-dead"])
-        #expect(lost.allSatisfy { $0.remedy.contains("new address") && !$0.remedy.contains("firewall") })
+        for finding in lost {
+            #expect(finding.remedy.contains("new address"))
+            #expect(!finding.remedy.contains("firewall"))
+        }
     }
 }

@@ -1,6 +1,7 @@
 import MartletDiagnosis
 import Testing
 
+/// Tests the rule for members that could not lock their code in memory.
 struct CodeLockRuleTests {
     private func findings(refused: [Bool]) throws -> [Finding] {
         var cluster = ClusterReport()

@@ -1,6 +1,7 @@
 import MartletDiagnosis
 import Testing
 
+/// Tests the rule for a member that runs on two machines.
 struct DuplicateRuleTests {
     private func findings(_ duplicates: [DuplicateMember]) -> [Finding] {
         var report = MemberReport()

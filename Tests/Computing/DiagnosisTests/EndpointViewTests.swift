@@ -1,6 +1,7 @@
 import MartletDiagnosis
 import Testing
 
+/// Tests whether the endpoints that a client was given belong to one cluster.
 @Suite struct EndpointViewTests {
     private func problem(_ change: (inout EndpointView) -> Void) -> String? {
         var views = ["a", "b", "c"].map { name in
@@ -13,6 +14,7 @@ import Testing
             view.members = ["a", "b", "c"]
             return view
         }
+
         change(&views[2])
         return EndpointView.finding(views)?.problem
     }

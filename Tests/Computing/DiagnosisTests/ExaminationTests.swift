@@ -8,23 +8,30 @@ struct ExaminationTests {
     private func findings(size: Int = 3, isSetUp: Bool = false, _ change: (inout ObservedMember) -> Void) -> [Finding] {
         var cluster = ClusterReport()
         cluster.members = (1...size).map { number in
-            var (member, report) = (
-                ObservedMember(id: "\(number)", name: "m\(number)", isLearner: false), MemberReport()
-            )
-            (report.leader, report.commitIndex, report.appliedIndex, report.store.quotaBytes) = ("1", 9000, 9000, 100)
-            (member.responds, member.report, member.clockOffsetSeconds) = (true, report, 0)
+            var report = MemberReport()
+            report.leader = "1"
+            report.commitIndex = 9000
+            report.appliedIndex = 9000
+            report.store.quotaBytes = 100
+
+            var member = ObservedMember(id: "\(number)", name: "m\(number)", isLearner: false)
+            member.responds = true
+            member.report = report
+            member.clockOffsetSeconds = 0
             return member
         }
         change(&cluster.members[0])
+
         var examination = Examination(cluster)
         examination.isSetUp = isSetUp
         examination.checkCluster()
         return examination.findings
     }
 
-    @Test(arguments: [1, 3]) func aHistoryThatWentOnElsewhereIsCriticalForAMemberWithoutPeers(size: Int) {
+    @Test(arguments: [1, 3]) func aHistoryThatWentOnElsewhereIsCriticalForAMemberWithoutPeers(size: Int) throws {
         let found = findings(size: size, isSetUp: true) { $0.report?.backups.otherBranch = "2 files" }
-        #expect(found.map(\.rule) == ["backup-forked"] && found[0].severity == (size == 1 ? .critical : .warning))
+        try #require(found.map(\.rule) == ["backup-forked"])
+        #expect(found[0].severity == (size == 1 ? .critical : .warning))
     }
 
     private func rules(size: Int = 3, _ change: (inout ObservedMember) -> Void) -> [String] {
@@ -35,9 +42,11 @@ struct ExaminationTests {
         #expect(rules { _ in } == [])
         #expect(rules(size: 1) { _ in } == [])
         #expect(rules(size: 1) { $0.report?.leader = "" } == ["no-leader"])
+
         #expect(rules(size: 2) { _ in } == ["quorum-at-risk"])
         #expect(rules(size: 2) { $0.responds = false } == ["quorum-lost"])
         #expect(rules(size: 2) { ($0.responds, $0.isLearner) = (false, true) } == ["member-down"])
+
         #expect(findings { $0.isLearner = true }.map(\.command) == ["martletctl member promote 1"])
         #expect(rules(size: 5) { $0.responds = false } == ["member-down"])
         #expect(findings { ($0.responds, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
@@ -47,6 +56,7 @@ struct ExaminationTests {
     func remediesSuitTheHost(isSetUp: Bool) {
         let lost = findings(size: 2, isSetUp: isSetUp) { $0.responds = false }
         #expect(lost.first?.remedy.contains(isSetUp ? "invite --replace m1 " : "--force-new-cluster") == true)
+
         let old = findings(isSetUp: isSetUp) {
             $0.report?.backups.otherHistories = "one"
             $0.report?.backups.otherHistoryIDs = ["ab"]
@@ -54,19 +64,28 @@ struct ExaminationTests {
         #expect(old.map(\.command) == ["martletctl backup remove \(isSetUp ? "" : "PLACE ")--history ab"])
     }
 
-    @Test func aStoreOnlyMemberGetsItsOwnAdvice() {
+    @Test func aStoreOnlyMemberGetsItsOwnAdvice() throws {
         func found(_ change: (inout ObservedMember) -> Void) -> [Finding] {
             findings(isSetUp: true) {
-                ($0.isStoreOnly, $0.isContainer) = (true, true)
+                $0.isStoreOnly = true
+                $0.isContainer = true
                 change(&$0)
             }
         }
+
         #expect(found { _ in }.isEmpty)
+
         let down = found { $0.responds = false }
-        #expect(down.map(\.command) == ["docker restart martlet"] && down[0].remedy.contains("invite --store-only"))
+        try #require(down.map(\.command) == ["docker restart martlet"])
+        #expect(down[0].remedy.contains("invite --store-only"))
         #expect(down[0].problem.hasPrefix("The store-only member m1 does not"))
-        let slow = found { ($0.report!.disk.recentSyncs, $0.report!.disk.syncP99Seconds) = (100, 0.2) }
+
+        let slow = found {
+            $0.report?.disk.recentSyncs = 100
+            $0.report?.disk.syncP99Seconds = 0.2
+        }
         #expect(slow.map(\.severity) == [.note])
+
         let two = findings(size: 2, isSetUp: true) { $0.report?.access.hasOwnAuthority = true }
         #expect(two.map(\.command) == ["martletctl invite --store-only"])
     }
@@ -74,10 +93,14 @@ struct ExaminationTests {
     @Test func clockThatJumpsAtBootMakesNoBackupOverdue() {
         func isOverdue(after uptime: Double) -> Bool {
             rules {
-                ($0.report!.time, $0.report!.startTime, $0.report!.uptimeSeconds) = (9e6, 200, uptime)
-                ($0.report!.backupTime, $0.report!.backupIntervalSeconds) = (100, 60)
+                $0.report!.time = 9e6
+                $0.report!.startTime = 200
+                $0.report!.uptimeSeconds = uptime
+                $0.report!.backupTime = 100
+                $0.report!.backupIntervalSeconds = 60
             }.contains("backup-overdue")
         }
+
         #expect(!isOverdue(after: 30))
         #expect(isOverdue(after: 300))
     }
@@ -108,14 +131,18 @@ struct ExaminationTests {
     @Test func fullLocationNamesOtherHistoriesAndNoLossWhileChangesArrive() {
         func found(_ rule: String, _ change: (inout MemberReport) -> Void) -> Finding? {
             findings {
-                ($0.report!.time, $0.report!.backupTime, $0.report!.backupIntervalSeconds) = (9000, 100, 60)
+                $0.report!.time = 9000
+                $0.report!.backupTime = 100
+                $0.report!.backupIntervalSeconds = 60
                 $0.report?.backups.isLocationFull = true
                 change(&$0.report!)
             }.first { $0.rule == rule }
         }
+
         #expect(found("backup-overdue") { _ in }?.consequence.contains("loses") == true)
         #expect(
             found("backup-overdue") { $0.backupChangesIntervalSeconds = 10 }?.consequence.contains("loses") == false)
+
         #expect(found("backup-place-full") { _ in }?.remedy.contains("backup remove") == false)
         let shared = found("backup-place-full") { $0.backups.otherHistories = "one" }
         #expect(shared?.remedy.contains("backup remove") == true)
@@ -123,19 +150,27 @@ struct ExaminationTests {
 
     @Test func repairs() {
         #expect(rules { $0.report?.isRecovering = true } == ["recovering"])
+
         var cluster = ClusterReport()
         cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
         var report = MemberReport()
-        (report.leader, report.peerRepairs) = ("1", [PeerRepair(member: "3", receivedBytes: 0)])
-        for place in 0..<2 { (cluster.members[place].responds, cluster.members[place].report) = (true, report) }
+        report.leader = "1"
+        report.peerRepairs = [PeerRepair(member: "3", receivedBytes: 0)]
+        for index in 0..<2 {
+            cluster.members[index].responds = true
+            cluster.members[index].report = report
+        }
+
         var examination = Examination(cluster)
         examination.checkCluster()
         #expect(examination.findings.map(\.rule) == ["repairing"])
 
         // One member is down, and one does not vote.
-        (report.leader, report.peerRepairs) = ("", [])
-        for place in 0..<2 { cluster.members[place].report = report }
+        report.leader = ""
+        report.peerRepairs = []
+        for index in 0..<2 { cluster.members[index].report = report }
         cluster.members[1].report?.isRecovering = true
+
         examination = Examination(cluster)
         examination.checkCluster()
         #expect(examination.findings.map(\.rule) == ["recovering", "quorum-lost"])
@@ -158,6 +193,7 @@ struct ExaminationTests {
 
     @Test func slowLeaderHandsOver() {
         #expect(rules { $0.report?.disk.syncP99Seconds = 1 } == [])
+
         let slow = findings {
             $0.report?.disk.syncP99Seconds = 1
             $0.report?.disk.recentSyncs = 20
@@ -174,6 +210,7 @@ struct ExaminationTests {
             $0.report?.disk.busySeconds = 6
             $0.report?.alarms = [AlarmReport(member: "2", kind: "CORRUPT")]
         }
+
         #expect(found == ["corrupt", "disk-stalled", "quota", "frequent-elections", "member-lags", "versions-differ"])
     }
 
@@ -190,6 +227,7 @@ struct ExaminationTests {
             $0.report?.backupChangesIntervalSeconds = 10
             $0.report?.backupLagSeconds = lag
         }
+
         #expect(found == (isFound ? ["backup-lags"] : []))
     }
 
@@ -198,6 +236,7 @@ struct ExaminationTests {
             $0.report?.disk.isFull = true
             $0.report?.alarms = [AlarmReport(member: "1", kind: "NOSPACE")]
         }
+
         #expect(found == ["disk-space"])
     }
 
@@ -207,6 +246,7 @@ struct ExaminationTests {
             $0.report?.store.usedBytes = historyBytes + (1 << 20)
             $0.report?.store.historyBytes = historyBytes
         }
+
         let command = found.first { $0.rule == "disk-space" }?.command ?? ""
         #expect(command.hasPrefix(historyBytes > 1 << 20 ? "martletctl compaction" : "martletctl defrag"))
     }
@@ -218,8 +258,10 @@ struct ExaminationTests {
             "store":{"usedBytes":\(Int.max),"quotaBytes":1,"leases":\(Int.max),"oldVersions":\(Int.max),
             "compactRevision":1}}
             """
+
         let report = try MemberReport(json: Array(text.utf8))
         #expect(rules { $0.report = report }.contains("quota"))
+
         #expect(throws: JSONError.self) { try MemberReport(json: Array(#"{"appliedIndex":-1}"#.utf8)) }
     }
 

@@ -7,10 +7,15 @@ struct PeerRuleTests {
     private func finding(_ reason: String, responds: Bool) -> Finding? {
         var cluster = ClusterReport()
         cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
+
         var report = MemberReport()
-        (report.leader, report.peerFailures) = ("1", [PeerFailure(member: "2", reason: reason)])
-        (cluster.members[0].responds, cluster.members[0].report) = (true, report)
-        (cluster.members[1].responds, cluster.members[2].responds) = (responds, true)
+        report.leader = "1"
+        report.peerFailures = [PeerFailure(member: "2", reason: reason)]
+        cluster.members[0].responds = true
+        cluster.members[0].report = report
+        cluster.members[1].responds = responds
+        cluster.members[2].responds = true
+
         var examination = Examination(cluster)
         examination.checkCluster()
         return examination.findings.first
@@ -25,6 +30,7 @@ struct PeerRuleTests {
         ])
     func silentMember(reason: String, remedy: String) throws {
         let found = try #require(finding(reason, responds: false))
+
         #expect(found.consequence.hasSuffix(" m1 cannot connect to m2: \(reason)."))
         #expect(found.remedy.contains(remedy))
         #expect(found.command.hasPrefix("systemctl") == (remedy == "disk is lost"))
@@ -32,7 +38,8 @@ struct PeerRuleTests {
 
     @Test func twoRunningMembers() throws {
         let found = try #require(finding("connection error: timed out", responds: true))
-        #expect(found.rule == "peers-apart" && found.remedy.contains("firewall"))
+        #expect(found.rule == "peers-apart")
+        #expect(found.remedy.contains("firewall"))
     }
 
     @Test(

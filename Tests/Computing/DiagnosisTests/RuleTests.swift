@@ -1,11 +1,11 @@
 import Foundation
 import MartletDiagnosis
+import MartletRepository
 import Testing
 
 /// Generates the reference page of the doctor's rules.
 @Suite struct RuleTests {
-    private static let page = URL(fileURLWithPath: #filePath).appending(path: "../../../docs/reference/doctor-rules.md")
-        .standardized
+    private static let page = URL(fileURLWithPath: Repository.path("docs/reference/doctor-rules.md"))
 
     private static func introduction(of scope: Rule.Scope) -> String {
         switch scope {
@@ -28,10 +28,12 @@ import Testing
             `RuleTests` generates this page from `Rule.swift`.
 
             """
+
         for scope in Rule.Scope.allCases {
             text += "\n\(Self.introduction(of: scope))\n\n| rule | finding |\n|---|---|\n"
             for rule in Rule.allCases where rule.scope == scope { text += "| `\(rule.rawValue)` | \(rule.summary) |\n" }
         }
+
         if ProcessInfo.processInfo.environment["MARTLET_WRITE_DOCS"] == "1" {
             try text.write(to: Self.page, atomically: true, encoding: .utf8)
         }

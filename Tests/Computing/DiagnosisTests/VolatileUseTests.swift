@@ -1,6 +1,7 @@
 import MartletDiagnosis
 import Testing
 
+/// Tests the findings about the volatile store.
 @Suite struct VolatileUseTests {
     private func rule(responds: Bool, _ change: (inout VolatileUse) -> Void = { _ in }) -> String? {
         var use = VolatileUse()

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MartletEtcdFormats
 
+/// Tests the reader and the builder of etcd's database files.
 @Suite struct BoltTests {
     private let directory: TemporaryDirectory
     private let files = SystemFileSystem()
@@ -16,6 +17,7 @@ import Testing
         for row in rows { builder.add(key: row[0], value: row[1]) }
         builder.endBucket(named: "rows")
         let header = builder.finish()
+
         try files.create(directory.path("db"), Bytes(header.firstPages + builder.output))
         return try files.open(directory.path("db"), .readWrite)
     }
@@ -36,6 +38,7 @@ import Testing
     func roundTrip(leaves: Int) throws {
         let rows = rows(leaves, valueBytes: 17_000)
         let file = try build(rows)
+
         let isEqual = try read(file) == rows
         #expect(isEqual)
         #expect(try BoltReader(file).lastRow(in: "rows")?.key == rows.last?[0])
@@ -46,17 +49,23 @@ import Testing
     func damage() throws {
         let rows = rows(9, valueBytes: 9000)
         let file = try build(rows)
+
         var refusals = 0
         for offset in stride(from: 0, to: try file.size(), by: 4096).flatMap({ $0..<$0 + 24 }) {
             let original = try file.read(count: 1, at: offset)
             try [original[0] ^ 1].withUnsafeBytes { try file.write($0, at: offset) }
+
             do {
                 let found = try read(file).count
                 #expect(try found == rows.count || BoltReader(file).bucketNames.isEmpty, "offset \(offset)")
-            } catch is EtcdFormatError { refusals += 1 }
+            } catch is EtcdFormatError {
+                refusals += 1
+            }
+
             try original.withUnsafeBytes { try file.write($0, at: offset) }
         }
         #expect(refusals > 50)
+
         try file.truncate(try file.size() - 1)
         #expect(throws: EtcdFormatError.self) { try read(file) }
     }

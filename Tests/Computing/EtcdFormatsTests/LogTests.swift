@@ -7,6 +7,7 @@ import Testing
 
 @testable import MartletEtcdFormats
 
+/// Tests the reader and the writer of etcd's log.
 @Suite struct LogTests {
     private let directory: TemporaryDirectory
     private let files = SystemFileSystem()
@@ -45,8 +46,10 @@ import Testing
     @Test("a torn last record is dropped", arguments: [1024, 8192])
     func torn(segmentBytes: Int) throws {
         let file = try write([entry(1), entry(2, bytes: 2000)])
+
         try file.truncate(1024)
         try file.truncate(segmentBytes)
+
         #expect(try read() == [entry(1)])
     }
 
@@ -56,6 +59,7 @@ import Testing
         let file = try write(entries)
         let size = try file.size()
         try file.truncate(8192)
+
         for offset in 0..<size {
             let original = try file.read(count: 1, at: offset)
             try [original[0] ^ 0x10].withUnsafeBytes { try file.write($0, at: offset) }
@@ -66,6 +70,7 @@ import Testing
     }
 }
 
+/// Tests the translation of log entries from and to etcd's.
 @Suite struct EntryTests {
     private typealias Field = InternalRaftRequest.FieldNumber
     private static let id = MemberID(0xfedc_ba98_7654_3210)
@@ -96,6 +101,7 @@ import Testing
     func alarm(kind: UInt64) throws {
         let put = request(Field.put, ProtoFields(strings: [1: "compact_rev_key", 2: "1"]))
         let alarms = [1, 2].map { request(Field.alarm, ProtoFields(numbers: [1: $0, 2: 5, 3: kind])) }
+
         let translated = try fromEtcd([put, alarms[0], put, alarms[1], put])
         #expect(translated.map(\.payload.isEmpty) == [false, false, true, false, false])
     }

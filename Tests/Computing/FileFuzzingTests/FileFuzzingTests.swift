@@ -2,7 +2,7 @@ import MartletFileFuzzing
 import MartletPrimitives
 import Testing
 
-/// Seeded runs of what `make fuzz` does to the readers of files. A trap in a reader ends the test process.
+/// Seeded runs of what `make fuzz` does to the readers of files. A trap in a reader crashes the test process.
 @Suite struct FileFuzzingTests {
     private func edits(_ random: inout PRNG) -> [UInt8] {
         (0..<random.next(in: 4..<12)).map { _ in
@@ -21,6 +21,7 @@ import Testing
     @Test("a file with checksums is refused, or read as it was", arguments: [FileFuzzTarget.snapshot, .etcdMembers])
     func damageIsNoticed(_ target: FileFuzzTarget) throws {
         let sound = try target.read(target.sample)
+
         for seed in 0..<500 as Range<UInt64> {
             var random = PRNG(seed: seed)
             guard let summary = try? target.read(target.edited(by: edits(&random), reseals: false)) else { continue }
@@ -35,7 +36,9 @@ import Testing
             var random = PRNG(seed: seed)
             return (try? target.read(target.edited(by: edits(&random), reseals: true))) != nil
         }
+
         // Both outcomes occur, so the edits reach the checks and the code behind them.
-        #expect(taken > 0 && taken < seeds.count)
+        #expect(taken > 0)
+        #expect(taken < seeds.count)
     }
 }

@@ -6,7 +6,10 @@ import Testing
     private static let nas = "/mnt/nas/martlet"
 
     private func words(_ plan: HostPlan) -> String {
-        let reports = plan.steps.compactMap { step -> Line? in if case .report(let line) = step { line } else { nil } }
+        let reports = plan.steps.compactMap { step -> Line? in
+            guard case .report(let line) = step else { return nil }
+            return line
+        }
         return (plan.summary + reports).map(\.description).joined(separator: " ")
             .split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }
@@ -24,8 +27,10 @@ import Testing
         var host = ModelHost.single.changed { $0.found.directories[Self.nas] = directory }.after {
             try setup(Self.nas, on: $0)
         }
+
         host = host.changed { $0.found.directories = [:] }.after { try setup(nil, on: $0) }
         #expect(host.found.record?.backupMount == "/mnt/nas")
+
         #expect(host.after { try setup("s3://bucket", on: $0) }.found.record?.backupMount == "")
     }
 
@@ -34,8 +39,10 @@ import Testing
         let restore = Situation("", .bare, .restore { $0.location = location })
         let isDisplaced = location != Self.nas
         #expect(words(try restore.plan(on: restore.host.found)).contains("meant for \(Self.nas)") == isDisplaced)
+
         let host = restore.host.after { try restore.plan(on: $0) }.after { try setup(nil, on: $0) }
         #expect(host.found.record?.meantLocation == (isDisplaced ? Self.nas : ""))
+
         for chosen in [Self.nas, HostPath.localBackups] {
             #expect(host.after { try setup(chosen, on: $0) }.found.record?.meantLocation == "")
         }
@@ -46,6 +53,7 @@ import Testing
         var invitation = ModelHost.invitation
         invitation.settings[Settings.location] = location
         let host = ModelHost.bare.changed { $0.found.responding = [ModelHost.partner.peerURL] }
+
         let plan = try HostPlan.join(invitation, SetupRequest(), on: host.found)
         #expect(words(plan).contains("only of the periods") == (location != Self.nas))
     }
@@ -56,8 +64,10 @@ import Testing
         request.backupLocation = Self.nas
         request.notifyURL = "https://ntfy.example/secret"
         let member = ModelHost.member(beside: [ModelHost.partner, ModelHost.third]).found
+
         let text = words(try .setup(request, on: member))
         #expect(text.contains("on pi2 and pi3: martletctl setup --backup-to \(Self.nas) --notify URL"), "\(text)")
+
         #expect(!words(try .setup(request, on: ModelHost.single.found)).contains("other hosts"))
         #expect(!words(try setup(nil, on: member)).contains("other hosts"))
     }

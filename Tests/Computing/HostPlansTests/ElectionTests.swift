@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import Testing
 
 @testable import MartletHostPlans
@@ -37,11 +38,13 @@ import Testing
         mutating func setup(_ index: Int, _ choice: String?) {
             let records: [ServerRecord] = hosts.enumerated().map { index, host in
                 var record = ServerRecord()
-                (record.name, record.release) = ("s\(index)", "v\(host.found.k3s.version)+k3s1")
+                record.name = "s\(index)"
+                record.release = "v\(host.found.k3s.version)+k3s1"
                 record.elections = host.found.elections
                 return ServerRecord(text: record.text)
             }
             hosts[index].found.store?.contents?.servers = records
+
             var request = SetupRequest()
             request.electionTimers = choice
             hosts[index] = hosts[index].after { try HostPlan.setup(request, on: $0) }
@@ -57,18 +60,19 @@ import Testing
         let plan = try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: ModelHost.single.found)
         #expect(plan.summary.contains { $0.text.contains("about a minute to fail over") })
         #expect(plan.summary.contains { $0.text.contains("fail for about two minutes") })
-        let path = URL(fileURLWithPath: #filePath).appending(
-            path: "../../../manifests/deploy/k3s/martlet-elections.yaml")
+
+        let shipped = try Repository.text(of: "manifests/deploy/k3s/martlet-elections.yaml")
         func lines(_ text: String?) -> [Substring]? { text?.split(separator: "\n").filter { !$0.hasPrefix("#") } }
-        #expect(
-            lines(grown().files[.k3sElections]) == lines(try String(contentsOf: path.standardized, encoding: .utf8)))
+        #expect(lines(grown().files[.k3sElections]) == lines(shipped))
         #expect(grown().files[.k3sDropIn]?.contains("CATTLE_ELECTION_RENEW_DEADLINE=40s") == true)
         #expect(ModelHost.single.found.files[.k3sElections] == nil)
     }
 
     @Test func oneFlagKeepsTheTimersOfKubernetes() {
         let host = grown(.single, "kubernetes")
-        #expect(host.files[.k3sElections] == nil && host.files[.k3sDropIn] == HostFile.k3sDropIn.fixedText)
+        #expect(host.files[.k3sElections] == nil)
+        #expect(host.files[.k3sDropIn] == HostFile.k3sDropIn.fixedText)
+
         #expect(throws: PlanRefusal.self) {
             try HostPlan.invite(replacing: nil, address: nil, seconds: 60, electionTimers: "slow", on: host)
         }
@@ -80,6 +84,7 @@ import Testing
                 $0.set("kube-scheduler-arg", "leader-elect-lease-duration=20s")
                 $0.found.k3s.hasElectionVariables = true
             })
+
         #expect(host.elections.timers == [.patient, Elections.Timers(lease: 20, deadline: 10, retry: 2), .patient])
         #expect(host.files[.k3sDropIn] == HostFile.k3sDropIn.fixedText)
     }
@@ -87,7 +92,9 @@ import Testing
     @Test func anExistingClusterChangesOnlyByTheFlag() {
         var cluster = Cluster(versions: ["1.36.1", "1.36.1", "1.36.1"])
         cluster.setup(0, nil)
-        #expect(cluster.hosts[0].found.elections == Elections() && grown(cluster.hosts[0]).elections == Elections())
+        #expect(cluster.hosts[0].found.elections == Elections())
+        #expect(grown(cluster.hosts[0]).elections == Elections())
+
         for index in 0..<3 { cluster.setup(index, "patient") }
         #expect(cluster.timers == [.patient, .patient, .patient])
     }
@@ -96,8 +103,10 @@ import Testing
         "no order of commands allows two leaders, and two rounds finish a change",
         arguments: [["1.22.3", "1.22.3", "1.22.3"], ["1.26.9", "1.27.1", "1.27.1"]])
     func mixes(versions: [String]) {
+        // The search visits every combination of timers that the commands can reach.
         let commands = (0..<3).flatMap { index in ["patient", "kubernetes"].map { (index, $0) } }
-        var (open, seen) = ([Cluster(versions: versions)], Set<[String]>())
+        var open = [Cluster(versions: versions)]
+        var seen = Set<[String]>()
         while let start = open.popLast() {
             for (index, choice) in commands {
                 var cluster = start
@@ -106,6 +115,7 @@ import Testing
                 if seen.insert(cluster.hosts.map(\.found.elections.text)).inserted { open.append(cluster) }
             }
         }
+
         var cluster = Cluster(versions: versions)
         for (choice, goal) in [("patient", Elections.Timers.patient), ("kubernetes", .kubernetes)] {
             for index in [0, 1, 2, 0, 1, 2] { cluster.setup(index, choice) }
@@ -117,6 +127,7 @@ import Testing
     func join(choice: String?) throws {
         var invitation = ModelHost.invitation
         invitation.elections = choice == nil ? Elections() : grown(.single, choice).elections
+
         let host = PlanTableTests.invited.changed { $0.secrets.elections = invitation.elections }
             .after { try HostPlan.join(try Invitation(code: invitation.code), SetupRequest(), on: $0) }
         #expect(host.found.elections == invitation.elections)
@@ -128,9 +139,11 @@ import Testing
         for (version, isOld) in [("1.26.9", true), ("1.27.1", false)] {
             invitation.server = ServerRecord()
             invitation.server?.release = "v\(version)+k3s1"
+
             // 0.6.0 takes only a code of three parts.
             #expect(invitation.code.split(separator: ".").count == (isOld ? 4 : 3))
             #expect(try Invitation(code: invitation.code) == invitation)
+
             let host = PlanTableTests.invited.changed { $0.set("kube-scheduler-arg", "leader-elect-retry-period=3s") }
             #expect(((try? HostPlan.join(invitation, SetupRequest(), on: host.found)) == nil) == isOld)
         }
@@ -138,6 +151,7 @@ import Testing
 
     @Test func leaveTakesThemAway() {
         let host = ModelHost.member(beside: [ModelHost.partner]).after { try HostPlan.leave(on: $0) }.found
-        #expect(host.files[.k3sElections] == nil && host.files[.k3sDropIn] == nil)
+        #expect(host.files[.k3sElections] == nil)
+        #expect(host.files[.k3sDropIn] == nil)
     }
 }

@@ -110,6 +110,7 @@ import Testing
         let steps = try situation.plan(on: situation.host.found).steps
         var whole = situation.host
         try whole.run(steps)
+
         return try (0...whole.done.count).map { count in
             var host = situation.host
             try host.run(steps, limit: count)
@@ -129,34 +130,45 @@ import Testing
             let members = host.found.enabled.union(host.found.running)
             #expect(host.etcd == nil || !members.contains(.martlet), note)
             #expect(host.served != "a new etcd" || !members.contains(.k3s), note)
+
             guard host.found.k3s.etcd?.isRemoved == true else { continue }
-            #expect(!host.found.enabled.contains(.k3s) && host.found.files[.k3sNoRestart] != nil, note)
+            #expect(!host.found.enabled.contains(.k3s), note)
+            #expect(host.found.files[.k3sNoRestart] != nil, note)
         }
     }
 
     @Test func etcdComesBackAfterAFailureUntilK3sStarts() throws {
         let plan = try HostPlan.setup(SetupRequest(), on: ModelHost.onEtcd.found)
-        #expect(plan.change.contains(.moveAsideEtcd) && plan.change.contains(.startMember(.clusterInit)))
-        #expect(plan.verify.contains(.releaseFinalizers) && plan.verify.contains(.checkK3s(uid: "cluster own")))
+        #expect(plan.change.contains(.moveAsideEtcd))
+        #expect(plan.change.contains(.startMember(.clusterInit)))
+        #expect(plan.verify.contains(.releaseFinalizers))
+        #expect(plan.verify.contains(.checkK3s(uid: "cluster own")))
     }
 
     @Test func leaveUndoesAnImportAtAnyStep() throws {
         for host in try states(Situation("", .onEtcd, .setup())) {
             let after = host.after { try .leave(on: $0) }
             let note: Comment = "after \(String(describing: host.done.last))"
-            #expect(after.etcd == "cluster own" && after.found.running.contains(.k3s), note)
-            #expect(!after.found.isK3sAttached && !after.found.enabled.contains(.martlet), note)
+
+            #expect(after.etcd == "cluster own", note)
+            #expect(after.found.running.contains(.k3s), note)
+            #expect(!after.found.isK3sAttached, note)
+            #expect(!after.found.enabled.contains(.martlet), note)
         }
     }
 
     @Test func aServerKeepsItsVoteUntilItIsRemoved() throws {
         let pair = Self.three { $0.others = [Self.second] }
         let removal = Step.removeFromEtcd(1, through: ["https://10.0.0.2:2379"])
+
         let plan = try HostPlan.leave(on: pair.found)
         let before = plan.steps.prefix { $0 != removal }
-        #expect(before.first == .saveEtcd(through: ["https://10.0.0.2:2379"]) && !before.contains(.retireK3s))
+        #expect(before.first == .saveEtcd(through: ["https://10.0.0.2:2379"]))
+        #expect(!before.contains(.retireK3s))
+
         let words = plan.summary.map(\.description).joined()
-        #expect(words.contains("5 minutes") && words.contains("`server: https://10.0.0.2:6443`"))
+        #expect(words.contains("5 minutes"))
+        #expect(words.contains("`server: https://10.0.0.2:6443`"))
 
         var rebooted = pair
         try rebooted.run(Array(before))
@@ -167,13 +179,16 @@ import Testing
         // The other has left first, so this server has the cluster.
         rebooted.found.k3s.etcd?.others = []
         let stayed = rebooted.after { try .leave(on: $0) }
-        #expect(
-            stayed.etcd == "cluster own" && stayed.found.enabled.contains(.k3s) && stayed.found.state.progress == .idle)
+        #expect(stayed.etcd == "cluster own")
+        #expect(stayed.found.enabled.contains(.k3s))
+        #expect(stayed.found.state.progress == .idle)
     }
 
     @Test func aServerThatHasLeftJoinsTheStoreOrEtcd() throws {
         let joined = Self.invited(Self.left).after { try .join(ModelHost.invitation, SetupRequest(), on: $0) }
-        #expect(joined.served == "cluster theirs" && joined.found.enabled.contains(.k3s))
+        #expect(joined.served == "cluster theirs")
+        #expect(joined.found.enabled.contains(.k3s))
+
         let further = Self.oneOfThree.changed {
             $0.set("server", "https://10.0.0.2:6443")
             $0.set("token", "own")
@@ -183,7 +198,8 @@ import Testing
 
     @Test func aK3sThatHasLostItsSettingsFoundsNoEtcd() {
         let lost = Self.moved.changed { $0.found.files[.k3sTLS] = nil }
-        #expect(lost.served == nil && lost.found.files[.k3sDropIn]?.contains("Run: martletctl setup") == true)
+        #expect(lost.served == nil)
+        #expect(lost.found.files[.k3sDropIn]?.contains("Run: martletctl setup") == true)
         #expect(lost.after { try .setup(SetupRequest(), on: $0) }.served == "later writes")
     }
 

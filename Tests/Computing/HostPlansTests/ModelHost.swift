@@ -2,20 +2,20 @@ import Testing
 
 @testable import MartletHostPlans
 
-/// A host on which steps act as they do on a real one. It knows which cluster's data are where.
+/// A host on which steps act as they do on a real one. It knows which cluster's data is where.
 struct ModelHost: Sendable {
     static let key = RecoveryFile.Key(secret: "AGE-SECRET-KEY-1FIRST", recipient: "age1first")
     static let partner = StoreFacts.Member(id: 2, name: "pi2", peerURL: "https://10.0.0.2:2380")
     static let third = StoreFacts.Member(id: 3, name: "pi3", peerURL: "https://10.0.0.3:2380")
 
     var found = HostFacts()
-    /// The names of the data in the store, in SQLite, and in the folders that were set aside.
+    /// The names of the data in the store, in SQLite, and in the directories that were moved aside.
     var stored: String?
     var sqlite: String?
     /// The name of the data in k3s' embedded etcd.
     var etcd: String?
     var aside: [String] = []
-    /// The steps that were carried out, those of nested plans too.
+    /// The steps that were run, those of nested plans too.
     var done: [Step] = []
     /// What `join` fetches.
     var secrets = ModelHost.recoveryFile
@@ -82,8 +82,10 @@ struct ModelHost: Sendable {
     var served: String? {
         if let etcd { return etcd }
         if found.isK3sAttached { return stored }
-        let founds = found.k3s.bootstrapsEtcd && !found.k3s.joinsEtcd && found.files[.k3sSQLite] == nil
-        return founds ? (found.k3s.isEtcdBlocked ? nil : "a new etcd") : sqlite
+
+        let bootstraps = found.k3s.bootstrapsEtcd && !found.k3s.joinsEtcd && found.files[.k3sSQLite] == nil
+        guard bootstraps else { return sqlite }
+        return found.k3s.isEtcdBlocked ? nil : "a new etcd"
     }
 
     func changed(_ change: (inout ModelHost) -> Void) -> ModelHost {
@@ -95,7 +97,12 @@ struct ModelHost: Sendable {
     /// The host after a plan that must not be refused.
     func after(_ plan: (HostFacts) throws -> HostPlan) -> ModelHost {
         var host = self
-        do { try host.run(try plan(found).steps) } catch { preconditionFailure("\(error)") }
+        do {
+            try host.run(try plan(found).steps)
+        } catch {
+            preconditionFailure("\(error)")
+        }
+
         host.done = []
         host.found.freshKey = RecoveryFile.Key(secret: "AGE-SECRET-KEY-1SECOND", recipient: "age1second")
         host.found.freshToken = "fresher"
@@ -106,6 +113,7 @@ struct ModelHost: Sendable {
         found.installed.insert(.k3s)
         found.enabled.insert(.k3s)
         found.running.insert(.k3s)
+
         found.k3s.version = "1.36.1"
         found.k3s.token = token
         found.k3s.hasSQLite = true
@@ -144,12 +152,13 @@ struct ModelHost: Sendable {
         found.installed.remove(.k3s)
         found.enabled.remove(.k3s)
         found.running.remove(.k3s)
+
         found.k3s = K3sFacts()
         sqlite = nil
         etcd = nil
     }
 
-    /// Carries out steps until `limit` are done.
+    /// Runs steps until `limit` are done.
     ///
     /// - Parameter observer: Gets the host after each step.
     mutating func run(_ steps: [Step], limit: Int = .max, observer: (ModelHost) -> Void = { _ in }) throws {
@@ -183,7 +192,9 @@ struct ModelHost: Sendable {
             found.k3s.isSQLiteBlocked = true
         case .unblockSQLite: found.k3s.isSQLiteBlocked = false
         case .checkK3s(let uid):
-            #expect(found.running.contains(.k3s) && served != nil && (uid == nil || uid == served))
+            #expect(found.running.contains(.k3s))
+            #expect(served != nil)
+            if let uid { #expect(uid == served) }
         case .takeOver(let names, let file):
             for index in found.handMade.indices where found.handMade[index].file == file {
                 for name in names { found.handMade[index].settings[name] = nil }
@@ -250,6 +261,7 @@ struct ModelHost: Sendable {
     private mutating func write(_ file: HostFile, _ text: String) {
         found.files[file] = text
         if file == .k3sShared || file == .k3sElections { readSettings(text, of: file) }
+
         found.keys[file] = text.split(separator: "\n").filter { $0.hasPrefix("AGE-") }.map {
             RecoveryFile.Key(
                 secret: String($0), recipient: "age1" + $0.dropFirst("AGE-SECRET-KEY-1".count).lowercased())
@@ -259,6 +271,7 @@ struct ModelHost: Sendable {
     private mutating func readSettings(_ text: String, of file: HostFile) {
         let origin = file.rawValue
         found.k3s.settings.removeAll { $0.origin == origin }
+
         for line in text.split(separator: "\n") where !line.hasPrefix("#") {
             let values = line.split(separator: "'").dropFirst().map { String($0) }
             guard !line.hasPrefix(" ") else {
@@ -266,6 +279,7 @@ struct ModelHost: Sendable {
                     values.isEmpty ? [String(line.dropFirst(4))] : values
                 continue
             }
+
             var setting = K3sFacts.Setting(
                 origin: origin, name: String(line.prefix { $0 != ":" && $0 != "+" }), values: values)
             setting.isOwn = true
@@ -295,16 +309,19 @@ struct ModelHost: Sendable {
         }
         if flag == .forceNewCluster { store.others = [] }
         stored = stored ?? "empty"
+
         var contents = store.contents ?? StoreFacts.Contents()
         contents.keyCount = stored == "empty" ? 0 : 612
         contents.hasK3sData = stored != "empty" && stored != "kubeadm"
         store.contents = contents
+
         let origin = store.cluster?.etcdOrigin
         store.cluster = Self.cluster(stored)
         store.cluster?.etcdOrigin = origin
         store.own = StoreFacts.Member(id: 1, name: found.hostName, peerURL: found.settings[Settings.peerURL] ?? "")
         store.isEnrolled = store.isEnrolled || flag != nil
         store.hasQuorum = true
+
         found.store = store
         found.running.insert(.martlet)
     }

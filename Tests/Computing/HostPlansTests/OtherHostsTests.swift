@@ -5,7 +5,7 @@ import Testing
 /// Commands on a host that has moved or was copied, and commands that can cost the others their majority.
 @Suite struct OtherHostsTests {
     private static let member = ModelHost.member(beside: [ModelHost.partner, ModelHost.third])
-    /// The router has given this host another address, or the card is in another machine.
+    /// The router has given this host another address, or the disk is in another machine.
     private static let elsewhere = member.changed { $0.found.addresses = ["10.0.0.9"] }
     private static let copy = elsewhere.changed {
         $0.found.hostName = "pi9"
@@ -25,8 +25,11 @@ import Testing
 
     @Test func leaveOnACopyClearsOnlyTheCopy() throws {
         let plan = try HostPlan.leave(on: Self.copy.found)
-        #expect(!removesMember(plan) && plan.steps.contains(.moveAsideStore) && plan.question != nil)
+        #expect(!removesMember(plan))
+        #expect(plan.steps.contains(.moveAsideStore))
+        #expect(plan.question != nil)
         #expect(removesMember(try .leave(on: Self.member.found)))
+
         // The original may only be switched off.
         #expect(throws: PlanRefusal.self) { try HostPlan.leave(on: Self.elsewhere.found) }
     }
@@ -35,8 +38,10 @@ import Testing
         var invitation = ModelHost.invitation
         invitation.names.append("pi1")
         invitation.peerURLs.append("https://10.0.0.1:2380")
+
         let plan = try HostPlan.join(invitation, SetupRequest(), on: Self.copy.found)
         #expect(plan.steps.first == .tryJoin(token: invitation.token, name: "pi9", peerURL: "https://10.0.0.9:2380"))
+
         #expect(throws: PlanRefusal.self) { try HostPlan.join(invitation, SetupRequest(), on: Self.member.found) }
         let refusal = #expect(throws: PlanRefusal.self) { try HostPlan.setup(SetupRequest(), on: Self.copy.found) }
         #expect(refusal?.description.contains("is a copy of pi1") == true)
@@ -46,9 +51,11 @@ import Testing
         var invitation = ModelHost.invitation
         invitation.names = ["pi1"]
         let copy = ModelHost.single.changed {
-            ($0.found.hostName, $0.found.addresses) = ("pi9", ["10.0.0.9"])
+            $0.found.hostName = "pi9"
+            $0.found.addresses = ["10.0.0.9"]
             $0.found.responding = [ModelHost.partner.peerURL]
         }
+
         let plan = try HostPlan.join(invitation, SetupRequest(), on: copy.found)
         #expect(plan.steps.first == .tryJoin(token: invitation.token, name: "pi9", peerURL: "https://10.0.0.9:2380"))
     }
@@ -57,6 +64,7 @@ import Testing
         func question(_ host: ModelHost) throws -> String? {
             try HostPlan.invite(replacing: "pi2", address: nil, seconds: 60, on: host.found).question
         }
+
         #expect(try question(Self.member) == "Replace pi2 anyway?")
         #expect(try question(Self.member.changed { $0.found.responding = [ModelHost.third.peerURL] }) == nil)
     }
@@ -65,16 +73,21 @@ import Testing
         var backup = BackupFacts()
         backup.location = HostPath.localBackups
         let one = Self.member.changed { $0.found.responding = [ModelHost.partner.peerURL] }
+
         let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(RestoreRequest(), from: backup, on: one.found)
         }
-        #expect(words(refusal?.summary).contains("given up") && words(refusal?.summary).contains("silent   pi3."))
+        let summary = words(refusal?.summary)
+        #expect(summary.contains("given up"))
+        #expect(summary.contains("silent   pi3."))
 
         let none = Self.member.changed { $0.found.responding = [] }
         let plan = try HostPlan.restore(RestoreRequest(), from: backup, on: none.found)
         #expect(words(plan.summary).contains("until they reach this host"))
+
         let claim = Step.claimRestore(against: [ModelHost.partner.peerURL, ModelHost.third.peerURL])
         #expect(plan.steps.drop { $0 != .stop(.martlet) }.contains(claim))
+
         #expect(
             !words(try HostPlan.restore(RestoreRequest(), from: backup, on: ModelHost.single.found).summary).contains(
                 "silent"))
@@ -89,16 +102,21 @@ import Testing
         func looks(_ plan: HostPlan) -> Bool {
             plan.steps.contains { if case .findMembers = $0 { true } else { false } }
         }
+
         let plan = try setup(Self.lost, moved: ["pi2=10.0.0.8", "pi3=pi3.lan"])
-        #expect(looks(plan) && !plan.steps.contains(.stop(.k3s)))
+        #expect(looks(plan))
+        #expect(!plan.steps.contains(.stop(.k3s)))
+
         var host = Self.lost
         try host.run(Array(plan.steps.dropLast()))
-        #expect(host.found.state.progress == .idle && host.found.lostAddress == nil)
+        #expect(host.found.state.progress == .idle)
+        #expect(host.found.lostAddress == nil)
         #expect(host.found.settings[Settings.movedMembers] == "pi2=https://10.0.0.8:2380,pi3=https://pi3.lan:2380")
 
         #expect(looks(try setup(Self.lost)))
         #expect(!looks(try setup(Self.elsewhere)))
         #expect(!looks(try setup(Self.lost.changed { $0.found.addresses = ["10.0.0.1"] })))
+
         for wrong in ["pi2", "pi2=ADDRESS", "pi2=10.0.0.8:2380", "pi1=10.0.0.8"] {
             #expect(throws: PlanRefusal.self) { try setup(Self.lost, moved: [wrong]) }
         }

@@ -2,52 +2,7 @@ import Testing
 
 @testable import MartletHostPlans
 
-/// A command on a host.
-struct Situation: Sendable, CustomTestStringConvertible {
-    enum Command: Sendable {
-        case setup(@Sendable (inout SetupRequest) -> Void = { _ in })
-        case invite(replacing: String? = nil)
-        case join
-        case restore(@Sendable (inout BackupFacts) -> Void = { _ in })
-        case leave
-        case leaveTo(K3sDatastore)
-    }
-
-    let testDescription: String
-    let host: ModelHost
-    let command: Command
-
-    init(_ title: String, _ host: ModelHost, _ command: Command) {
-        testDescription = title
-        self.host = host
-        self.command = command
-    }
-
-    func plan(on found: HostFacts) throws(PlanRefusal) -> HostPlan {
-        switch command {
-        case .setup(let change):
-            var request = SetupRequest()
-            change(&request)
-            return try .setup(request, on: found)
-        case .invite(let name): return try .invite(replacing: name, address: nil, seconds: 60, on: found)
-        case .join: return try .join(ModelHost.invitation, SetupRequest(), on: found)
-        case .restore(let change):
-            var request = RestoreRequest()
-            request.key = ModelHost.recoveryFile
-            var backup = BackupFacts()
-            backup.location = "/mnt/nas/martlet"
-            backup.cluster = ClusterFacts(uid: "backup")
-            backup.hasK3sData = true
-            backup.k3sToken = "theirs"
-            backup.newestSeconds = found.now
-            change(&backup)
-            return try .restore(request, from: backup, on: found)
-        case .leave: return try .leave(on: found)
-        case .leaveTo(let datastore): return try .leave(to: datastore, on: found)
-        }
-    }
-}
-
+/// Runs each command of a table on the model of a host: as a whole, and killed after each of its steps.
 @Suite struct PlanTableTests {
     /// What a host has after a command.
     struct End: Sendable {
@@ -215,7 +170,9 @@ struct Situation: Sendable, CustomTestStringConvertible {
                 == end.k3sFiles.union([.k3sToken]), note)
         #expect(found.settings[Settings.peerURL] == end.peerURL, note)
         #expect(found.settings[Settings.recipients] == end.recipients, note)
-        #expect(found.state.progress == .idle && found.files[.inheritance] == nil, note)
+        #expect(found.state.progress == .idle, note)
+        #expect(found.files[.inheritance] == nil, note)
+
         #expect(found.enabled.contains(.martlet) == (end.peerURL != nil), note)
         #expect(found.running.contains(.volatileStore) == end.k3sFiles.contains(.k3sVolatile), note)
         if found.installed.contains(.k3s) {
@@ -223,6 +180,8 @@ struct Situation: Sendable, CustomTestStringConvertible {
             #expect(found.enabled.contains(.k3s) == (end.served != nil), note)
             if let token = end.token { #expect(found.k3s.token == token, note) }
         }
+
+        // No data and no key is lost.
         let kept = [host.stored, host.sqlite, host.etcd] + host.aside
         #expect([start.stored, start.sqlite, start.etcd].allSatisfy { $0 == nil || kept.contains($0) }, note)
         #expect(
@@ -236,6 +195,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         let plan = try situation.plan(on: situation.host.found)
         var host = situation.host
         try host.run(plan.steps)
+
         expect(host, hasReached: end, from: situation.host, "")
         #expect((host.found.files[.k3sToken] != nil) == end.k3sFiles.contains(.k3sToken))
         #expect((plan.question != nil) == end.asks)
@@ -249,11 +209,17 @@ struct Situation: Sendable, CustomTestStringConvertible {
         let steps = try situation.plan(on: situation.host.found).steps
         var whole = situation.host
         try whole.run(steps)
+
         for count in 0..<(whole.done.firstIndex(of: .mark(nil)) ?? 0) + 1 {
             var host = situation.host
             try host.run(steps, limit: count)
             let note: Comment = "killed after \(String(describing: host.done.last))"
-            do { try host.run(try situation.plan(on: host.found).steps) } catch { Issue.record(error, note) }
+
+            do {
+                try host.run(try situation.plan(on: host.found).steps)
+            } catch {
+                Issue.record(error, note)
+            }
             expect(host, hasReached: end, from: situation.host, note)
         }
     }
@@ -265,11 +231,13 @@ struct Situation: Sendable, CustomTestStringConvertible {
         let steps = try situation.plan(on: situation.host.found).steps
         var whole = situation.host
         try whole.run(steps)
+
         for count in 0..<whole.done.count {
             var host = situation.host
             try host.run(steps, limit: count)
             let progress = host.found.state.progress
             guard let work = progress.unfinishedWork, progress != situation.host.found.state.progress else { continue }
+
             let note: Comment = "killed after \(String(describing: host.done.last))"
             do {
                 if work.command == "martletctl setup", PendingJoin(on: host.found) == nil {
@@ -280,10 +248,13 @@ struct Situation: Sendable, CustomTestStringConvertible {
             } catch {
                 Issue.record(error, note)
             }
+
             #expect(host.found.state.progress == .idle, note)
             #expect(host.found.running.contains(.k3s) == whole.found.running.contains(.k3s), note)
+
             // An --afresh that has changed nothing yet ends with the old cluster.
-            #expect(host.served == end.served || progress == .changing && host.served == situation.host.served, note)
+            let keptOldCluster = progress == .changing && host.served == situation.host.served
+            if !keptOldCluster { #expect(host.served == end.served, note) }
         }
     }
 
@@ -292,9 +263,12 @@ struct Situation: Sendable, CustomTestStringConvertible {
         var host = situation.host
         let plan = try situation.plan(on: host.found)
         try host.run(plan.steps)
+
         for step in [Step.start(.k3s), .blockSQLite, .awaitVote, .startMember(.forceNewCluster), .mark(.restored)] {
-            #expect(!plan.check.contains(step) && !plan.change.contains(step))
+            #expect(!plan.check.contains(step))
+            #expect(!plan.change.contains(step))
         }
+
         if let start = host.done.lastIndex(of: .start(.k3s)) {
             #expect(host.done[start...].contains { if case .checkK3s = $0 { true } else { false } })
         }
@@ -316,6 +290,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         #expect(
             try situation.plan(on: situation.host.found).steps.first?.text(on: HostLayout())
                 == "check that the bucket accepts a file")
+
         let later = situation.host.after { try situation.plan(on: $0) }
         #expect(try HostPlan.setup(SetupRequest(), on: later.found).steps.first == .checkClosed)
     }
@@ -324,6 +299,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         for (command, isExpected) in [(Situation.Command.restore { $0.k3sToken = "own" }, true), (.setup(), false)] {
             var host = ModelHost.single
             try host.run(try Situation("", host, command).plan(on: host.found).steps)
+
             #expect(host.done.contains(.moveAsideK3sKeys(keeping: [])) == isExpected)
             #expect(!host.done.contains(.moveAsideK3s(keeping: [])))
         }
@@ -333,6 +309,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         let host = ModelHost.member(beside: [ModelHost.partner]).changed {
             $0.found.store?.contents?.fittingK3sTokens = ["theirs"]
         }
+
         let situation = Situation("", host, .setup { $0.key = ModelHost.recoveryFile })
         #expect(host.after { try situation.plan(on: $0) }.found.k3s.token == "theirs")
     }
@@ -341,13 +318,16 @@ struct Situation: Sendable, CustomTestStringConvertible {
         let first = Self.k3s(K3sFacts.unitOrigin, "secrets-encryption", "true")
             .after { try .setup(SetupRequest(), on: $0) }
         #expect(first.found.files[.k3sShared] == nil)
+
         var request = RestoreRequest()
         request.key = first.found.recoveryFile(.recovery)
         var backup = BackupFacts()
         backup.location = "/mnt/nas/martlet"
+
         var new = ModelHost.bare.after { try .restore(request, from: backup, on: $0) }
         let text = try #require(new.found.files[.k3sShared])
         #expect(text.hasSuffix("\nsecrets-encryption: 'true'\n"))
+
         new = new.after { try .setup(SetupRequest(), on: $0) }.after {
             try .restore(RestoreRequest(), from: backup, on: $0)
         }
@@ -357,16 +337,19 @@ struct Situation: Sendable, CustomTestStringConvertible {
 
     @Test func snapshotsAreRareOnlyOnTheCard() {
         #expect(ModelHost.single.found.settings["ETCD_BACKUP_INTERVAL"] == "6h")
+
         for command in [Situation.Command.setup { $0.backupLocation = "/mnt/nas/martlet" }, .restore()] {
             let moved = ModelHost.single.after { try Situation("", .single, command).plan(on: $0) }.found.settings
             #expect(moved[Settings.location] == "/mnt/nas/martlet")
-            #expect(moved["ETCD_BACKUP_INTERVAL"] == nil && moved["ETCD_BACKUP_KEEP"] == nil)
+            #expect(moved["ETCD_BACKUP_INTERVAL"] == nil)
+            #expect(moved["ETCD_BACKUP_KEEP"] == nil)
         }
     }
 
     @Test func inviteNamesTheRestarts() throws {
         let first = try Situation("", .single, .invite()).plan(on: ModelHost.single.found)
         #expect(first.summary.contains(Line("", SetupPlanner.leaseAdvice)))
+
         let later = try Situation("", .single, .invite()).plan(on: ModelHost.member(beside: [ModelHost.partner]).found)
         #expect(later == HostPlan(steps: [.invite(replacing: nil, seconds: 60)]))
     }

@@ -18,7 +18,8 @@ import Testing
 
     /// The host after each step that leaves the command unfinished.
     private func interruptions(of situation: Situation) throws -> [ModelHost] {
-        var (host, found) = (situation.host, [ModelHost]())
+        var host = situation.host
+        var found = [ModelHost]()
         try host.run(try situation.plan(on: host.found).steps) { found.append($0) }
         return found.filter { $0.found.state.progress != .idle }
     }
@@ -35,14 +36,20 @@ import Testing
     func flagsSurvive(_ start: ModelHost) throws {
         let situation = Situation("", start, .setup(Self.flags))
         let whole = start.after { try situation.plan(on: $0) }.found
+
         for host in try interruptions(of: situation) {
             let note: Comment = "killed after \(String(describing: host.done.last))"
             let plan = try HostPlan.setup(SetupRequest(), on: host.found)
             let found = host.after { _ in plan }.found
-            #expect(found.record == whole.record && found.settings == whole.settings, note)
-            #expect(found.keys[.identity] == whole.keys[.identity] && found.files[.request] == nil, note)
+
+            #expect(found.record == whole.record, note)
+            #expect(found.settings == whole.settings, note)
+            #expect(found.keys[.identity] == whole.keys[.identity], note)
+            #expect(found.files[.request] == nil, note)
+
             // The receiver may run in the cluster that is down.
             #expect(!plan.texts(on: HostLayout()).contains("send a test notification"), note)
+
             let shown = host.found.files.filter { !$0.key.isSecret }.map(\.value) + plan.summary.map(\.text)
             #expect(!shown.contains { $0.contains("password") }, note)
         }
@@ -58,35 +65,45 @@ import Testing
             })
         let host = try #require(try interruptions(of: situation).first)
         #expect(SetupRequest(savedOn: host.found).startsAfresh == nil)
+
         let finish = Situation("", host, .setup { $0.notifyURL = "" })
         let record = host.after { try finish.plan(on: $0) }.found.record
-        #expect(record?.notifyURL == "" && record?.backupLocation == "/mnt/first")
+        #expect(record?.notifyURL == "")
+        #expect(record?.backupLocation == "/mnt/first")
     }
 
     @Test func savedFlagsServeNoOtherCommand() throws {
         let situation = Situation("", .onSQLite, .setup { $0.backupLocation = "/mnt/first" })
         var host = try #require(try interruptions(of: situation).first)
         host.found.responding = [ModelHost.partner.peerURL]
+
         let joined = host.after { try .join(ModelHost.invitation, SetupRequest(), on: $0) }
         #expect(joined.found.record?.backupLocation == "/mnt/nas/martlet")
         #expect(host.after { try .leave(on: $0) }.found.files[.request] == nil)
+
         // The command was killed before its mark, and so has not begun.
         host.found.files[.unfinished] = nil
         let plain = host.after { try .setup(SetupRequest(), on: $0) }.found
-        #expect(plain.record?.backupLocation == HostPath.localBackups && plain.files[.request] == nil)
+        #expect(plain.record?.backupLocation == HostPath.localBackups)
+        #expect(plain.files[.request] == nil)
     }
 
     @Test func inviteAndRestoreKeepTheirAddress() throws {
         let start = ModelHost.single.changed { $0.found.addresses.append("192.168.7.1") }
-        var (request, backup) = (RestoreRequest(), BackupFacts())
-        (request.address, backup.location) = ("192.168.7.1", HostPath.localBackups)
+        var request = RestoreRequest()
+        var backup = BackupFacts()
+        request.address = "192.168.7.1"
+        backup.location = HostPath.localBackups
+
         let invite = try HostPlan.invite(replacing: nil, address: request.address, seconds: 60, on: start.found)
         let restore = try HostPlan.restore(request, from: backup, on: start.found)
+
         for (plan, mark) in [(invite, Unfinished.changing), (restore, .restored)] {
             var host = start
             try host.run(plan.steps, limit: 1 + (try #require(plan.steps.firstIndex(of: .mark(mark)))))
             let settings = host.after { try .setup(SetupRequest(), on: $0) }.found.settings
             #expect(settings[Settings.peerURL] == "https://192.168.7.1:2380")
+
             host.found.addresses = ["10.0.0.1"]
             #expect(SetupRequest(savedOn: host.found).address == nil)
         }
@@ -98,6 +115,7 @@ import Testing
         var host = PlanTableTests.invited
         let steps = try HostPlan.join(ModelHost.invitation, request, on: host.found).steps
         try host.run(steps, limit: 1 + (try #require(steps.firstIndex(of: .mark(.joining(invitation: ""))))))
+
         var next = ModelHost.invitation
         next.id = "next"
         #expect(host.after { try .join(next, SetupRequest(), on: $0) }.found.memberName == "chosen")
@@ -106,6 +124,7 @@ import Testing
     @Test func theListForEtcdRepeatsEveryFlag() {
         let situation = Situation("", EtcdTests.oneOfThree, .setup(Self.flags))
         let refusal = #expect(throws: PlanRefusal.self) { try situation.plan(on: situation.host.found) }
+
         let command =
             "pi1# martletctl setup --backup-to '/mnt/my nas/martlet' --notify \(Self.url) --heartbeat \(Self.url)/ping "
             + "--name chosen --address 10.0.0.1 --key copy.key\n"
@@ -119,17 +138,23 @@ import Testing
             $0.found.store?.others = [ModelHost.partner]
             $0.found.responding = [ModelHost.partner.peerURL]
         }
+
         let end = try words(Situation("", member, .leave)).end
-        #expect(end.contains("enable --now k3s") && end.contains("Only if this host leaves permanently"))
+        #expect(end.contains("enable --now k3s"))
+        #expect(end.contains("Only if this host leaves permanently"))
+
         #expect(try words(Situation("", grown, .leave)).end.contains("On each server that has left"))
         #expect(try !words(Situation("", EtcdTests.moved, .leave)).end.contains("On each server"))
+
         let fromSQLite = try words(Situation("", .member(beside: [ModelHost.partner]), .leave)).end
-        #expect(fromSQLite.contains("k3s-killall.sh") && !fromSQLite.contains("etcd"))
+        #expect(fromSQLite.contains("k3s-killall.sh"))
+        #expect(!fromSQLite.contains("etcd"))
+
         let copy = member.changed { $0.found.store?.isCopy = true }
         #expect(try !words(Situation("", copy, .leave)).end.contains("delete node"))
     }
 
-    @Test func onlySettingsThatTheHostLacksAreReportedAsMissing() {
+    @Test func onlySettingsThatTheHostLacksAreReportedAsMissing() throws {
         var record = ServerRecord()
         record.settings = [
             "tls-san": ["lab"], "node-ip": ["10.0.0.2"], "node-label": ["a=b"], "kubelet-arg": ["max-pods=9", "v=2"],
@@ -139,7 +164,9 @@ import Testing
                 $0.set(name, value)
             }
         }
+
         let advice = ServerTransfer(record: record, host: host.found, takesManifests: false).advice
-        #expect(advice.count == 1 && advice[0].text.contains(": kubelet-arg, node-label. "))
+        try #require(advice.count == 1)
+        #expect(advice[0].text.contains(": kubelet-arg, node-label. "))
     }
 }

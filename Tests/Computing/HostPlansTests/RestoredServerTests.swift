@@ -93,12 +93,15 @@ import Testing
         var restored = host
         try restored.run(try HostPlan.restore(request, from: backup, on: host.found).steps)
         #expect(restored.found.k3s.inheritedShared == server.shared)
+
         restored.found.note(file: Self.keyPath, Array("a".utf8))
         #expect(backup.warningsAboutK3s(request, on: restored.found).isEmpty)
 
         request.keepsK3sSettings = true
         let kept = RestoredServer(request, from: backup, on: host.found)
-        #expect(kept.settings.isEmpty && kept.keyFile == nil && kept.lines.count == 3)
+        #expect(kept.settings.isEmpty)
+        #expect(kept.keyFile == nil)
+        #expect(kept.lines.count == 3)
     }
 
     @Test func theUsersOwnValueStaysWithAWarning() {

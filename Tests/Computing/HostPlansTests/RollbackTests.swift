@@ -22,7 +22,8 @@ import Testing
         try #require(plan.change.contains(.unblockEtcd))
 
         let k3s = EtcdTests.moved.rolledBack(after: plan.change).found.k3s
-        #expect(k3s.isEtcdBlocked && k3s.isSQLiteBlocked)
+        #expect(k3s.isEtcdBlocked)
+        #expect(k3s.isSQLiteBlocked)
     }
 
     private func expectRollbacks(of plan: HostPlan, on start: ModelHost) {
@@ -39,23 +40,29 @@ import Testing
                 #expect(facts.state.progress == .bootstrapping, note)
             } else {
                 #expect(facts.state == first.state, note)
-                #expect(host.served == start.served && host.stored == start.stored, note)
+                #expect(host.served == start.served, note)
+                #expect(host.stored == start.stored, note)
             }
             #expect(host.etcd == start.etcd, note)
-            #expect(facts.enabled == first.enabled && facts.running == first.running, note)
+            #expect(facts.enabled == first.enabled, note)
+            #expect(facts.running == first.running, note)
 
             let changedFiles = HostFile.allCases.filter { facts.files[$0] != first.files[$0] }
             #expect(Set(changedFiles).isSubset(of: [.identity, .recovery]), note)
-            #expect(facts.settings == first.settings && facts.attachments == first.attachments, note)
-            #expect(host.installed == start.installed && facts.disks.storeTarget == first.disks.storeTarget, note)
+            #expect(facts.settings == first.settings, note)
+            #expect(facts.attachments == first.attachments, note)
+            #expect(host.installed == start.installed, note)
+            #expect(facts.disks.storeTarget == first.disks.storeTarget, note)
 
-            #expect(facts.k3s.token == first.k3s.token && facts.k3s.manifests == first.k3s.manifests, note)
+            #expect(facts.k3s.token == first.k3s.token, note)
+            #expect(facts.k3s.manifests == first.k3s.manifests, note)
             #expect(facts.k3s.isEtcdBlocked == first.k3s.isEtcdBlocked, note)
             if plan.change[...index].contains(.exportSQLite) {
                 // The store keeps the cluster, so SQLite is blocked even if the block was missing before.
                 #expect(facts.k3s.isSQLiteBlocked, note)
             } else {
-                #expect(facts.k3s.isSQLiteBlocked == first.k3s.isSQLiteBlocked && host.sqlite == start.sqlite, note)
+                #expect(facts.k3s.isSQLiteBlocked == first.k3s.isSQLiteBlocked, note)
+                #expect(host.sqlite == start.sqlite, note)
             }
         }
     }

@@ -2,7 +2,7 @@ import Testing
 
 @testable import MartletHostPlans
 
-/// What a new server gets from the record of another.
+/// What a new server gets from the saved server settings of another.
 @Suite struct ServerTransferTests {
     private static let policy = "/etc/rancher/k3s/audit.yaml"
     private static let manifests = HostLayout().manifests
@@ -28,6 +28,7 @@ import Testing
         var request = RestoreRequest()
         request.key = ModelHost.recoveryFile
         request.keepsK3sSettings = keeping
+
         var backup = BackupFacts()
         backup.location = "/mnt/nas/martlet"
         backup.cluster = ClusterFacts(uid: "backup")
@@ -36,6 +37,7 @@ import Testing
         backup.server = Self.record
         backup.serverNodes = ["old"]
         backup.agentNodes = ["worker"]
+
         return try .restore(request, from: backup, on: host.found)
     }
 
@@ -47,13 +49,17 @@ import Testing
 
     @Test func aRecordKeepsAllFieldsAndItsOutlineNoSecret() throws {
         #expect(ServerRecord(text: Self.record.text + "later AAAA\n") == Self.record)
+
         var invitation = ModelHost.invitation
         invitation.server = Self.record.outline
         let outline = try #require(try Invitation(code: invitation.code).server)
-        #expect(outline == Self.record.outline && outline.tokens.isEmpty && outline.settings["agent-token"] == nil)
-        #expect(
-            outline.files.map(\.path) == [Self.policy, "traefik.yaml.skip"]
-                && outline.files.allSatisfy { $0.content == nil })
+
+        #expect(outline == Self.record.outline)
+        #expect(outline.tokens.isEmpty)
+        #expect(outline.settings["agent-token"] == nil)
+        #expect(outline.files.map(\.path) == [Self.policy, "traefik.yaml.skip"])
+        #expect(outline.files.allSatisfy { $0.content == nil })
+
         var climbing = ServerRecord()
         climbing.files = [.init(.manifest, "../../x", []), .init(.policy, "relative", [])]
         #expect(ServerRecord(text: climbing.text).files.isEmpty)
@@ -62,18 +68,23 @@ import Testing
     @Test func aNewMachineGetsWhatIsSharedAndOnlyACopyOfTheRest() throws {
         let plan = try restore(on: .bare)
         let host = try run(plan, on: .bare)
+
         let shared = try #require(host.found.files[.k3sShared])
         for line in ["service-cidr: '10.96.0.0/16'", "disable+:\n  - 'servicelb'\n  - 'traefik'", "audit-policy-file="]
         {
             #expect(shared.contains(line))
         }
-        #expect(!shared.contains("10.0.0.77") && !shared.contains("of-agents"))
+        #expect(!shared.contains("10.0.0.77"))
+        #expect(!shared.contains("of-agents"))
         #expect(host.found.files[.k3sAgentToken] == "of-agents\n")
+
         let inPlace = host.installed.keys.filter { !$0.hasPrefix("/etc/martlet/servers/old-") }.sorted()
         #expect(inPlace == [Self.policy, Self.manifests + "/app.yaml", Self.manifests + "/traefik.yaml.skip"])
         #expect(inPlace.allSatisfy { plan.summary.contains(Line("file", "write " + $0)) })
+
         let own = try #require(host.installed.first { $0.key.hasSuffix("/config.yaml") })
         #expect(String(decoding: own.value, as: UTF8.self).contains("node-ip: '10.0.0.77'"))
+
         let words = host.done.compactMap { if case .report(let line) = $0 { line.text } else { nil } }.joined()
         for text in ["INSTALL_K3S_VERSION=v1.35.2+k3s1", "delete node old", "On worker: systemctl restart k3s-agent"] {
             #expect(words.contains(text))
@@ -90,7 +101,9 @@ import Testing
     func contradiction(_ name: String, _ value: String) throws {
         let host = ModelHost.onSQLite.changed { $0.set(name, value) }
         let refusal = try #require(#expect(throws: PlanRefusal.self) { try restore(on: host) })
-        #expect(refusal.description.contains(name) && !refusal.description.contains("of-agents"))
+        #expect(refusal.description.contains(name))
+        #expect(!refusal.description.contains("of-agents"))
+
         let kept = try run(try restore(on: host, keeping: true), on: host)
         #expect(
             host.found.k3s.handMadeShared.entries.keys.allSatisfy { kept.found.k3s.inheritedShared.entries[$0] == nil })
@@ -105,17 +118,20 @@ import Testing
     func agreement(_ name: String, _ value: String) throws {
         let host = ModelHost.onSQLite.changed { $0.set(name, value, in: K3sFacts.unitOrigin) }
         let k3s = try run(try restore(on: host), on: host).found.k3s
-        #expect(
-            k3s.list("service-cidr") == ["10.96.0.0/16"] && k3s.list("disable").sorted() == ["servicelb", "traefik"])
+        #expect(k3s.list("service-cidr") == ["10.96.0.0/16"])
+        #expect(k3s.list("disable").sorted() == ["servicelb", "traefik"])
     }
 
     @Test func theUsersFilesInTheDirectoriesOfK3sStayAndComeBack() throws {
         let host = ModelHost.onSQLite.changed { $0.found.k3s.usersFiles = ["tls/oidc.crt"] }
         #expect(try run(try restore(on: host), on: host).done.contains(.moveAsideK3s(keeping: ["tls/oidc.crt"])))
+
         let tls = HostLayout().k3sServer + "/tls"
         var record = ServerRecord()
-        (record.files, record.passedDirectories) = ([.init(.policy, tls + "/oidc.crt", [1])], ["/srv/a"])
+        record.files = [.init(.policy, tls + "/oidc.crt", [1])]
+        record.passedDirectories = ["/srv/a"]
         #expect(ServerRecord(text: record.text) == record)
+
         let steps = ServerTransfer(record: record, host: ModelHost.bare.found, takesManifests: true).steps
         #expect(steps == [.makeDirectory(tls), .makeDirectory("/srv/a"), .install(path: tls + "/oidc.crt", [1])])
     }
@@ -133,8 +149,10 @@ import Testing
             $0.found.k3s.manifests = ["app.yaml", "later.yaml"]
             $0.found.note(file: Self.manifests + "/app.yaml", Array("changed".utf8))
         }
+
         let plan = try restore(on: host)
         #expect(plan.summary.contains { $0.topic == "warning" && $0.text.hasSuffix(": app.yaml, later.yaml") })
+
         let after = try run(plan, on: host)
         #expect(after.found.k3s.inheritedShared.entries == ["service-cidr": "10.96.0.0/16"])
         #expect(after.installed.keys.allSatisfy { $0.hasPrefix("/etc/martlet/servers/") })
@@ -149,11 +167,14 @@ import Testing
             $0.found.k3s.manifests = ["mine/a.yaml", "mine/b.yaml", "x.yaml.skip"]
             $0.secrets.server = Self.record
         }
+
         let joined = try run(try .join(invitation, SetupRequest(), on: host.found), on: host)
+
         #expect(joined.done.contains(.moveAsideManifests(["mine"])))
         #expect(
             joined.installed.keys.filter { $0.hasPrefix(Self.manifests) } == [Self.manifests + "/traefik.yaml.skip"])
         #expect(joined.found.k3s.list("service-cidr") == ["10.96.0.0/16"])
+
         for (name, value) in [("flannel-backend", "none"), ("token", "mine")] {
             #expect(throws: PlanRefusal.self) {
                 try HostPlan.join(invitation, SetupRequest(), on: host.changed { $0.set(name, value) }.found)
@@ -169,7 +190,9 @@ import Testing
                 if case .report(let line) = $0 { line.text.hasPrefix("Copy ") } else { false }
             }
         }
+
         #expect(try !asksForCopy(.single.changed { $0.found.k3s.token = "rotated" }))
-        #expect(try asksForCopy(.single, location: "/mnt/nas/martlet") && asksForCopy(.onSQLite))
+        #expect(try asksForCopy(.single, location: "/mnt/nas/martlet"))
+        #expect(try asksForCopy(.onSQLite))
     }
 }

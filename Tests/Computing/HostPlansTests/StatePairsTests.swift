@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import Testing
 
 @testable import MartletHostPlans
@@ -22,12 +23,14 @@ import Testing
             states.append(state)
             found.append(host.changed { $0.done = [] })
         }
+
         let refused = (PlanTableTests.refusals + EtcdTests.refusals).map(\.0)
         for situation in (PlanTableTests.table + EtcdTests.table).map(\.0) + refused {
             add(situation.host)
             var host = situation.host
             try? host.run((try? situation.plan(on: host.found))?.steps ?? [], observer: add)
         }
+
         add(ModelHost.member(beside: [ModelHost.partner]).changed { $0.found.store?.isCopy = true })
         for host in found where host.found.state.progress == .importing(.sqlite) {
             add(host.changed { $0.uninstallK3s() })
@@ -55,7 +58,7 @@ import Testing
             return "\(Self.title(of: host.found.state)): \(refusing.isEmpty ? "none" : names)"
         }
 
-        let file = URL(fileURLWithPath: #filePath).appending(path: "../../host-refusals.txt").standardized
+        let file = URL(fileURLWithPath: Repository.path("Tests/Support/host-refusals.txt"))
         if ProcessInfo.processInfo.environment["MARTLET_WRITE_DOCS"] == "1" {
             try lines.sorted().map { $0 + "\n" }.joined().write(to: file, atomically: true, encoding: .utf8)
         }
@@ -78,7 +81,10 @@ import Testing
         func names(_ part: (HostState) -> Any) -> Set<Substring> {
             Set(Self.hosts.map { "\(part($0.found.state))".prefix { $0 != "(" } })
         }
-        #expect(names(\.holder).count == 7 && names(\.membership).count == 4 && names(\.progress).count == 17)
+
+        #expect(names(\.holder).count == 7)
+        #expect(names(\.membership).count == 4)
+        #expect(names(\.progress).count == 17)
         #expect(names(\.role).count == 2)
     }
 
@@ -93,12 +99,17 @@ import Testing
 
             var host = start
             // Only the second half of `join` and `restore` can throw.
-            do { try host.run(plan.steps) } catch { Issue.record(error, note) }
+            do {
+                try host.run(plan.steps)
+            } catch {
+                Issue.record(error, note)
+            }
 
             let owesTrial =
                 start.found.state.hasUntriedBackups || SetupRequest(savedOn: start.found).backupLocation != nil
             let staysUntried = owesTrial && Self.commands[index].name == "invite"
             #expect(host.found.state.progress == (staysUntried ? .untried : .idle), note)
+
             let kept = [host.stored, host.sqlite, host.etcd] + host.aside
             #expect([start.stored, start.sqlite, start.etcd].allSatisfy { $0 == nil || kept.contains($0) }, note)
         }
@@ -109,6 +120,7 @@ import Testing
         let plan = try situation.plan(on: situation.host.found)
         var host = situation.host
         try host.run(plan.steps)
+
         #expect(plan.texts(on: HostLayout()) == host.done.compactMap { $0.text(on: HostLayout()) })
     }
 
@@ -118,7 +130,9 @@ import Testing
         request.key = ModelHost.recoveryFile
         request.key?.k3sToken = ""
         var backup = BackupFacts()
-        (backup.location, backup.hasK3sData) = ("/mnt/nas/martlet", true)
+        backup.location = "/mnt/nas/martlet"
+        backup.hasK3sData = true
+
         let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(request, from: backup, on: ModelHost.onSQLite.found)
         }
@@ -129,6 +143,7 @@ import Testing
         for host in [ModelHost.single, EtcdTests.moved, .member(beside: [ModelHost.partner])] {
             try host.changed { $0.found.responding = [] }.found.checkRestore()
         }
+
         let renamed = ModelHost.single.changed {
             $0.found.handMade = [("/etc/default/martlet", Settings([Settings.name: "my pi"]))]
         }

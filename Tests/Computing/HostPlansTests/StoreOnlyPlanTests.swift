@@ -11,13 +11,18 @@ import Testing
     }()
     private static let nas: StoreFacts.Member = {
         var member = StoreFacts.Member(id: 9, name: "nas", peerURL: "https://10.0.0.9:12380")
-        (member.isStoreOnly, member.isContainer) = (true, true)
+        member.isStoreOnly = true
+        member.isContainer = true
         return member
     }()
     static let invitation: Invitation = {
         var invitation = Invitation()
-        (invitation.token, invitation.id, invitation.expiry, invitation.isStoreOnly) = ("martlet1.t", "abd", 2000, true)
-        (invitation.names, invitation.peerURLs) = ([server.name], [server.peerURL])
+        invitation.token = "martlet1.t"
+        invitation.id = "abd"
+        invitation.expiry = 2000
+        invitation.isStoreOnly = true
+        invitation.names = [server.name]
+        invitation.peerURLs = [server.peerURL]
         return invitation
     }()
     private static let joined = PlanTableTests.invited.after { try HostPlan.join(invitation, SetupRequest(), on: $0) }
@@ -32,6 +37,7 @@ import Testing
         let plan = try invite(beside: [Self.server])
         #expect(plan.steps == [.inviteStoreOnly(replacing: nil, seconds: 60)])
         for word in ["all Secrets", "spin down"] { #expect(plan.summary.contains { $0.text.contains(word) }) }
+
         var old = Self.server
         old.release = "0.6.0"
         for others in [[], [old], [ModelHost.partner], [Self.server, Self.server]] {
@@ -47,10 +53,15 @@ import Testing
 
     @Test func theHostGetsNoSecretAndNothingForK3s() throws {
         #expect(try Invitation(code: Self.invitation.code) == Self.invitation)
+
         let host = Self.joined.found
-        #expect(Set(host.files.keys) == [.record, .settings, .dropIn] && host.state.role == .storeOnly)
-        #expect(host.settings.shared == Settings() && host.settings[Settings.storeOnly] == "10.0.0.1")
-        #expect(host.enabled == [.martlet, .doctorTimer] && host.state.progress == .idle)
+        #expect(Set(host.files.keys) == [.record, .settings, .dropIn])
+        #expect(host.state.role == .storeOnly)
+        #expect(host.settings.shared == Settings())
+        #expect(host.settings[Settings.storeOnly] == "10.0.0.1")
+        #expect(host.enabled == [.martlet, .doctorTimer])
+        #expect(host.state.progress == .idle)
+
         #expect(!(try HostPlan.setup(SetupRequest(), on: host).steps.contains(.mark(.changing))))
     }
 
@@ -58,8 +69,10 @@ import Testing
         _ = try HostPlan.join(
             Self.invitation, SetupRequest(),
             on: PlanTableTests.invited.changed { $0.found.installed.insert(.k3sAgent) }.found)
+
         let server = ModelHost.single.changed { $0.found.responding = [Self.server.peerURL] }
         #expect(throws: PlanRefusal.self) { try HostPlan.join(Self.invitation, SetupRequest(), on: server.found) }
+
         var backups = SetupRequest()
         backups.backupLocation = "/mnt/nas"
         let host = Self.joined.found
@@ -75,14 +88,18 @@ import Testing
         func plan(_ host: HostFacts) throws -> HostPlan {
             try leaves ? .leave(on: host) : .join(Self.invitation, SetupRequest(), on: host)
         }
+
         let end = start.after(plan).found
         #expect(end.files.isEmpty == leaves)
+
         for count in try plan(start.found).steps.indices {
             var host = start
             try host.run(try plan(start.found).steps, limit: count)
             host.done = []
             try host.run(try plan(host.found).steps)
-            #expect(host.found.files == end.files && host.found.enabled == end.enabled, "after \(count) steps")
+
+            #expect(host.found.files == end.files, "after \(count) steps")
+            #expect(host.found.enabled == end.enabled, "after \(count) steps")
         }
     }
 
@@ -91,8 +108,11 @@ import Testing
             $0.found.store?.own = nil
             $0.found.store?.contents = nil
         }
+
         let host = removed.after { try HostPlan.join(ModelHost.invitation, SetupRequest(), on: $0) }.found
-        #expect(host.state.role == .server && host.settings[Settings.storeOnly] == nil && host.isK3sAttached)
+        #expect(host.state.role == .server)
+        #expect(host.settings[Settings.storeOnly] == nil)
+        #expect(host.isK3sAttached)
     }
 
     @Test func theSecondLastServerRemovesItFirst() throws {
@@ -100,10 +120,12 @@ import Testing
         let steps = try HostPlan.leave(on: host.found).steps
         #expect(steps.first == .removeStoreOnly(9, through: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]))
         #expect(steps.contains(.removeMember(1, through: ["https://10.0.0.2:2379"])))
+
         // The other server and the store-only member are no cluster to leave behind.
         #expect(throws: PlanRefusal.self) {
             try HostPlan.leave(on: host.changed { $0.found.responding = [Self.nas.peerURL] }.found)
         }
+
         let third = try HostPlan.leave(on: ModelHost.member(beside: [Self.server, ModelHost.third, Self.nas]).found)
         #expect(!third.steps.contains { if case .removeStoreOnly = $0 { true } else { false } })
     }
@@ -111,10 +133,12 @@ import Testing
     @Test func restoreSaysHowToStopAContainer() {
         var backup = BackupFacts()
         backup.location = HostPath.localBackups
+
         let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(
                 RestoreRequest(), from: backup, on: ModelHost.member(beside: [Self.server, Self.nas]).found)
         }
+
         let stops = "on pi2:\n  systemctl disable --now k3s martlet\nThen run this on nas:\n  docker stop martlet\n"
         #expect(refusal?.description.contains(stops) == true)
     }
@@ -146,7 +170,9 @@ import Testing
         // The recorded address is checked too, but needs no restart.
         request.movedMembers = ["nas=10.0.0.9"]
         let repeated = try HostPlan.setup(request, on: host.found)
-        #expect(repeated.change.isEmpty && repeated.commit.isEmpty && repeated.steps.last == .awaitMoved(Self.nas))
+        #expect(repeated.change.isEmpty)
+        #expect(repeated.commit.isEmpty)
+        #expect(repeated.steps.last == .awaitMoved(Self.nas))
     }
 
     @Test func theServersJudgeTheExpiryOfItsCode() throws {

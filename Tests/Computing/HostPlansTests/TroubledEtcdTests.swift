@@ -11,6 +11,7 @@ import Testing
     @Test func aFullEtcdMovesAndACorruptOneDoesNot() throws {
         let full = ModelHost.onEtcd.changed { $0.found.k3s.etcd?.alarms = ["NOSPACE"] }
         #expect(full.after { try .setup(SetupRequest(), on: $0) }.stored == "cluster own")
+
         _ = try HostPlan.leave(on: EtcdTests.three { $0.alarms = ["NOSPACE"] }.found)
         #expect(refusal(EtcdTests.three { $0.alarms = ["CORRUPT", "NOSPACE"] }).contains("alarm CORRUPT"))
     }
@@ -21,11 +22,13 @@ import Testing
             $0.set("server", "https://10.0.0.2:6443")
         }
         #expect(refusal(alone).contains("k3s server --cluster-reset --data-dir=/mnt/ssd/k3s;"))
+
         let agentless = EtcdTests.three { $0.hasQuorum = false }.changed {
             $0.set("disable-agent", "true", in: K3sFacts.unitOrigin)
         }
         #expect(refusal(agentless).contains("--cluster-reset --data-dir=/var/lib/rancher/k3s --disable-agent=true;"))
         #expect(refusal(alone).contains("remove `server` from \(HostPath.k3sSettings)"))
+
         #expect(refusal(EtcdTests.three { $0.problem = "its log is damaged" }).contains(InstalledManual().etcdTrouble))
     }
 
@@ -51,9 +54,11 @@ import Testing
                 $0.found.responding = [ModelHost.partner.peerURL]
             }
         }
+
         let first = overVPN(EtcdTests.shrunk).after { try .setup(SetupRequest(), on: $0) }
         let left = overVPN(EtcdTests.oneOfThree).after { try .leave(on: $0) }
         #expect((left.found.files[.request] == nil) == isInSettings)
+
         for host in [first, left.after { try .join(ModelHost.invitation, SetupRequest(), on: $0) }] {
             #expect(host.found.settings[Settings.peerURL] == "https://100.64.0.1:2380")
             #expect(host.found.files[.request] == nil)
@@ -63,12 +68,16 @@ import Testing
     @Test func leaveOnACopyRemovesNoMember() throws {
         let copy = EtcdTests.three { $0.whereabouts = .elsewhere }
         let steps = try HostPlan.leave(on: copy.found).steps
-        #expect(
-            steps.contains(.moveAsideEtcd) && !steps.contains { if case .removeFromEtcd = $0 { true } else { false } })
+        #expect(steps.contains(.moveAsideEtcd))
+        #expect(!steps.contains { if case .removeFromEtcd = $0 { true } else { false } })
+
         let cleared = copy.after { try .leave(on: $0) }
-        #expect(cleared.served == nil && cleared.found.state.holder == .formerEtcdPeers)
+        #expect(cleared.served == nil)
+        #expect(cleared.found.state.holder == .formerEtcdPeers)
+
         #expect(refusal(copy).contains("is a copy"))
         #expect(refusal(EtcdTests.three { $0.whereabouts = .unknown }, .leave).contains("start the original"))
+
         let interrupted = EtcdTests.three { ($0.whereabouts, $0.hasQuorum) = (.unknown, false) }.changed {
             $0.found.files[.unfinished] = Unfinished.leavingEtcd(member: 1).text
         }
@@ -78,6 +87,7 @@ import Testing
     @Test func theMetricsStayAtTheirPort() throws {
         let scraped = ModelHost.onEtcd.changed { $0.set("etcd-expose-metrics", "true") }
         #expect(try HostPlan.setup(SetupRequest(), on: scraped.found).summary.contains { $0.topic == "metrics" })
+
         let moved = scraped.after { try .setup(SetupRequest(), on: $0) }
         let listeners = "ListenStream=127.0.0.1:2381\nListenStream=10.0.0.1:2381\n"
         #expect(moved.found.files[.metricsSocket]?.hasSuffix("ReusePort=yes\nFreeBind=yes\n" + listeners) == true)
@@ -91,7 +101,8 @@ import Testing
         let onSQLite = ModelHost.onSQLite.changed { $0.set("etcd-expose-metrics", "true") }
         let others = [unasked, own, onSQLite].map { $0.after { try .setup(SetupRequest(), on: $0) } }
         for host in others + [moved.after { try .leave(on: $0) }] {
-            #expect(host.found.files[.metricsSocket] == nil && host.found.files[.metricsProxy] == nil)
+            #expect(host.found.files[.metricsSocket] == nil)
+            #expect(host.found.files[.metricsProxy] == nil)
             #expect(host.found.settings[MetricsPort.setting] != MetricsPort.memberURL)
         }
     }

@@ -27,6 +27,7 @@ import Testing
     @Test func everyTruncationIsNoticed() throws {
         let bytes = try Self.small()
         #expect(fault(bytes) == nil)
+
         for count in 0..<bytes.count {
             let found = fault(Array(bytes[..<count]))
             #expect(found == .truncated(offset: UInt64(count)), "\(count) bytes of \(bytes.count)")
@@ -50,13 +51,16 @@ import Testing
         var random = PRNG(seed: seed)
         let original =
             seed % 4 == 3 ? try Self.mixed(seed: seed % 10) : try Self.small(seed: seed % 10, level: Int32(seed % 4))
+
         for _ in 0..<20 {
             var bytes = original
             for _ in 0..<random.next(in: 1..<4) { Self.mutate(&bytes, &random) }
             if bytes == original { continue }
+
             // A valid stream followed by 32 bytes is a saved file with its digest.
             let isDigest = bytes.count == original.count + 32 && bytes.starts(with: original)
             if !isDigest { #expect(fault(bytes) != nil) }
+
             var target = random
             #expect(throws: (any Error).self) {
                 let backend = MemoryBackend()
@@ -70,6 +74,7 @@ import Testing
         guard bytes.count > 1 else { return }
         let at = random.next(in: 0..<bytes.count)
         let count = min(bytes.count - at, random.next(in: 1..<200))
+
         switch random.next(in: 0..<7) {
         case 0: bytes[at] = UInt8(random.next(in: 0..<256))
         case 1: bytes.removeSubrange(at..<(at + count))
@@ -102,6 +107,7 @@ import Testing
         let bytes = try Self.small()
         let frames = try Self.frames(bytes)
         #expect(frames.count >= 4)
+
         for (index, frame) in frames.enumerated() {
             var dropped = bytes
             dropped.removeSubrange(frame)
@@ -110,9 +116,11 @@ import Testing
             } else {
                 #expect(fault(dropped) != nil)
             }
+
             var repeated = bytes
             repeated.insert(contentsOf: bytes[frame], at: frame.upperBound)
             #expect(fault(repeated) != nil, "frame \(index) repeated")
+
             guard index + 1 < frames.count else { continue }
             var exchanged = bytes
             exchanged.replaceSubrange(
@@ -132,6 +140,7 @@ import Testing
         let old = try fixture.snapshot()
         try fixture.run(entries: 1)
         let new = try fixture.snapshot()
+
         let mixed = old[..<SnapshotFormat.headerBytes] + new[SnapshotFormat.headerBytes...]
         #expect(fault(Array(mixed)) != nil)
     }
@@ -143,16 +152,19 @@ import Testing
         let bytes = try Self.small(seed: seed % 10, level: 0)
         var result = Array(bytes[..<SnapshotFormat.headerBytes])
         var chain: UInt32 = bytes.withUnsafeBytes { SnapshotFormat.load($0, 76) }
+
         for frame in try Self.frames(bytes) {
             var body = Array(bytes[frame].dropFirst(SnapshotFormat.frameHeaderBytes))
             var items = bytes.withUnsafeBytes { Int(SnapshotFormat.load($0, frame.lowerBound + 12) as UInt32) }
             if random.chance(oneIn: 2) { Self.mutate(&body, &random) }
             if random.chance(oneIn: 8) { items = random.next(in: 0..<1 << 32) }
+
             var encoding = SnapshotFormat.encodingPlain
             if random.chance(oneIn: 8) { encoding = SnapshotFormat.encodingZlib }
             let kind = random.chance(oneIn: 10) ? UInt8(random.next(in: 0..<5)) : bytes[frame.lowerBound]
             var content = encoding == SnapshotFormat.encodingZlib ? body.count * 3 : body.count
             if random.chance(oneIn: 20) { content = random.next(in: 0..<1 << 24) }
+
             var header = SnapshotFormat.FrameHeader(
                 kind: kind, encoding: encoding, contentBytes: content, bodyBytes: body.count, itemCount: items,
                 bodyChecksum: body.withUnsafeBytes { CRC32C.checksum($0) })
@@ -161,7 +173,9 @@ import Testing
             chain = header.chainChecksum
             result += head + body
         }
+
         result += [UInt8](repeating: 0, count: SnapshotFormat.padding(after: UInt64(result.count)))
+
         let isSame = result == bytes
         #expect((fault(result) == nil) == isSame, "the totals catch what the rest does not")
     }
@@ -171,16 +185,21 @@ import Testing
         #expect(fault([]) == .truncated(offset: 0))
         #expect(fault(Array("not a snapshot".utf8)) == .notSnapshot)
         #expect(fault([0]) == .notSnapshot)
+
         var later = bytes
+        // Byte 8 is the start of the format's version.
         later[8] = 9
         #expect(fault(later) == .unsupportedVersion(9))
+
         let frames = try Self.frames(bytes)
         var damaged = bytes
         damaged[frames[1].lowerBound + SnapshotFormat.frameHeaderBytes] ^= 1
         #expect(isDamaged(damaged, at: frames[1].lowerBound + SnapshotFormat.frameHeaderBytes))
+
         var padded = bytes
         padded[bytes.count - 1] = 1
         #expect(isDamaged(padded, at: bytes.count - 1))
+
         // After an error the reader always reports the same error.
         let reader = SnapshotReader()
         Array("garbage".utf8).withUnsafeBytes { reader.append($0) }
@@ -191,8 +210,11 @@ import Testing
     @Test func aDigestMayFollow() throws {
         let bytes = try Self.small()
         let digest = (0..<32).map { UInt8($0) }
+
         let status = try inspect(bytes + digest)
-        #expect(status.digest == Bytes(digest) && status.streamBytes == UInt64(bytes.count))
+        #expect(status.digest == Bytes(digest))
+        #expect(status.streamBytes == UInt64(bytes.count))
+
         #expect(fault(bytes + digest.dropLast()) == .truncated(offset: UInt64(bytes.count + 31)))
         #expect(isDamaged(bytes + digest + [0], at: bytes.count + 32))
     }

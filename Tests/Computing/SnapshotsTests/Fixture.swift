@@ -41,6 +41,7 @@ struct Fixture {
         let isDelete = random.chance(oneIn: 5)
         let values = keys.map { _ in value() }
         let lease = random.chance(oneIn: 3) ? LeaseID(Int64(random.next(in: 1..<5))) : .none
+
         try store.write { (transaction) throws(StoreError) in
             for (key, value) in zip(keys, values) {
                 try key.withUnsafeBytes { (key) throws(StoreError) in
@@ -74,6 +75,7 @@ struct Fixture {
         let oldest = Int(max(store.compactRevision, 0)) + 1
         guard oldest <= newest else { return }
         try store.compact(to: Int64(random.next(in: oldest..<newest + 1)))
+
         // The store removes compacted records only after the compaction is persisted.
         store.entryApplied(index: store.appliedIndex.advanced(by: 1), term: Term(7))
         try persist()
@@ -134,6 +136,7 @@ struct Dump: Equatable {
         var checksum: UInt32
         var bytes: Bytes
     }
+
     var records: [Record] = []
     var meta: [MetaChange] = []
 
@@ -147,6 +150,7 @@ struct Dump: Equatable {
                     bytes: Bytes(copying: record.bytes)))
             stored = try reader.next()
         }
+
         meta = try reader.allMeta().map { MetaChange(key: $0.key, value: $0.value) }
     }
 
@@ -181,6 +185,7 @@ func restore(
         }
         position = end
     }
+
     return try restore.finish()
 }
 
@@ -196,5 +201,7 @@ func fault(_ bytes: [UInt8]) -> SnapshotError? {
     do throws(SnapshotError) {
         _ = try inspect(bytes)
         return nil
-    } catch { return error }
+    } catch {
+        return error
+    }
 }

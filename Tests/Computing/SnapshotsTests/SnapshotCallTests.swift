@@ -33,9 +33,11 @@ private final class Member {
         configuration.listenClientURLs = [try ServerURL("http://127.0.0.1:0")]
         configuration.listenPeerURLs = []
         configuration.unsafeNoFsync = true
+
         server = try await RunningMember.start(
             configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
             logQueue: LogQueue())
+
         let port = try #require(server.addresses.first?.port)
         client = Self.client(port: port, group)
     }
@@ -56,6 +58,7 @@ private final class Member {
         var random = PRNG(seed: seed)
         var request = Etcdserverpb_PutRequest()
         request.value = Self.noise(bytes: bytes, &random)
+
         for number in 0..<count {
             request.key = Data("/r/\(number)".utf8)
             _ = try await client.put(request)
@@ -69,8 +72,10 @@ private final class Member {
 
     /// Starts a second listener that serves only snapshots.
     func listen(limits: SnapshotCall.Limits) async throws -> SnapshotListener {
-        let (stateMachine, inboxes) = (server.stateMachine, server.inboxes)
+        let stateMachine = server.stateMachine
+        let inboxes = server.inboxes
         let service = Mutex<NIOLoopBound<SnapshotService>?>(nil)
+
         let second = try await GRPCServer.make(
             group: group,
             dispatcher: { eventLoop in
@@ -81,6 +86,7 @@ private final class Member {
                 service.withLock { $0 = NIOLoopBound(made, eventLoop: eventLoop) }
                 return SnapshotDispatcher(made)
             })
+
         let address = try await second.bind(
             GRPCServer.Listener(address: .tcp(host: "127.0.0.1", port: 0), name: "test", security: nil))
         return SnapshotListener(
@@ -125,55 +131,71 @@ private final class SnapshotDispatcher: RPCDispatcher {
     func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? { service.open(call) }
 }
 
+/// Tests the Snapshot call against a member in this process.
 @Suite(.serialized) struct SnapshotCallTests {
     @Test func givesEverythingAcknowledged() async throws {
         let member = try await Member()
         var random = PRNG(seed: 1)
+
         for round in 0..<5 {
             for number in 0..<20 {
                 try await member.put("/r/\(round)/\(number)", bytes: random.next(in: 0..<30_000), random: &random)
             }
+
             let revision = member.server.stateMachine.store.currentRevision
             var bytes: [UInt8] = []
             var remaining: [UInt64] = []
             for try await part in try await member.client.snapshot(isCompressed: true) {
-                #expect(part.blob.count <= 256 << 10 && part.version == "3.7.0")
+                #expect(part.blob.count <= 256 << 10)
+                #expect(part.version == "3.7.0")
                 bytes += part.blob
                 remaining.append(part.remainingBytes)
             }
-            #expect(remaining.last == 0 && !remaining.dropLast().contains(0))
+
+            #expect(remaining.last == 0)
+            #expect(!remaining.dropLast().contains(0))
             #expect(bytes.count % 512 == 32)
+
             let target = MemoryBackend()
             let status = try restore(bytes, into: target, &random, piecesMax: 50_000)
-            #expect(status.digest != nil && status.revision == revision)
+            #expect(status.digest != nil)
+            #expect(status.revision == revision)
             #expect(status.header.memberID == member.server.stateMachine.identity.memberID)
+
             let store = try Store.open(backend: target)
             #expect(store.currentRevision == revision)
             let restored = try store.makeReader().hashKV(revision: revision)
             #expect(try restored == member.server.stateMachine.store.makeReader().hashKV(revision: revision))
         }
+
         try await member.stop()
     }
 
     @Test func aClientThatDoesNotReadLosesTheImage() async throws {
         let member = try await Member()
         try await member.fill(40, bytes: 1_000_000, seed: 2)
+
         var limits = SnapshotCall.Limits()
         limits.stallTimeout = .milliseconds(300)
         let second = try await member.listen(limits: limits)
         let client = Member.client(port: second.port, member.group)
+
         // The stream reads ahead only a limited number of messages. Then it stops extending the window.
         let stalled = try await client.snapshot()
         try await second.waitUntilOver(1)
+
         var count = 0
         await #expect(throws: ClientError.self) {
             for try await part in stalled { count += part.blob.count }
         }
-        #expect(count > 1_000_000 && count < 40_000_000)
+        #expect(count > 1_000_000)
+        #expect(count < 40_000_000)
+
         // A client that reads gets the whole snapshot.
         count = 0
         for try await part in try await member.client.snapshot() { count += part.blob.count }
         #expect(count > 40_000_000)
+
         await client.close()
         await second.server.shutdown(gracePeriod: .seconds(1))
         try await member.stop()
@@ -184,6 +206,7 @@ private final class SnapshotDispatcher: RPCDispatcher {
         try await member.fill(8, bytes: 500_000, seed: 3)
         let second = try await member.listen(limits: SnapshotCall.Limits())
         let client = Member.client(port: second.port, member.group)
+
         let results = await withTaskGroup(of: Int?.self) { tasks in
             for _ in 0..<7 {
                 tasks.addTask {
@@ -191,13 +214,18 @@ private final class SnapshotDispatcher: RPCDispatcher {
                         var bytes = 0
                         for try await part in try await client.snapshot() { bytes += part.blob.count }
                         return bytes
-                    } catch { return nil }
+                    } catch {
+                        return nil
+                    }
                 }
             }
             return await tasks.reduce(into: [Int?]()) { $0.append($1) }
         }
+
         let whole = results.compactMap(\.self)
-        #expect(whole.count >= 4 && Set(whole).count == 1)
+        #expect(whole.count >= 4)
+        #expect(Set(whole).count == 1)
+
         // A cancelled call no longer counts against the limit of concurrent calls.
         for _ in 0..<6 {
             let stream = try await client.snapshot()
@@ -205,9 +233,11 @@ private final class SnapshotDispatcher: RPCDispatcher {
             stream.cancel()
             try await second.waitUntilOver(1)
         }
+
         var bytes = 0
         for try await part in try await client.snapshot() { bytes += part.blob.count }
         #expect(bytes == whole.first)
+
         await client.close()
         await second.server.shutdown(gracePeriod: .seconds(1))
         try await member.stop()

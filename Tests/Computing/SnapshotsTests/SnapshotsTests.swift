@@ -8,6 +8,7 @@ import Testing
 
 @testable import MartletSnapshots
 
+/// Tests that a store comes back from its snapshot unchanged.
 @Suite struct RoundTripTests {
     static let options: [SnapshotOptions] = [
         SnapshotOptions(), .make(level: 0, frameBytes: 256 << 10), .make(level: 6, frameBytes: 1000),
@@ -19,36 +20,46 @@ import Testing
         var fixture = try Fixture(seed: seed)
         try fixture.run(entries: 150)
         let original = try Dump(fixture.backend)
+
         var checksums: Set<UInt32> = []
         for options in Self.options {
             let bytes = try fixture.snapshot(options)
             let target = MemoryBackend()
             let status = try restore(bytes, into: target, &fixture.random)
+
             #expect(try Dump(target) == original)
             #expect(status.totals.recordCount == UInt64(original.records.count))
             #expect(status.totals.metaCount == UInt64(original.meta.count))
-            #expect(status.streamBytes == UInt64(bytes.count) && bytes.count % 512 == 0)
+            #expect(status.streamBytes == UInt64(bytes.count))
+            #expect(bytes.count % 512 == 0)
             #expect(status.digest == nil)
             checksums.insert(status.hash)
             try expectSame(fixture.store, target)
         }
+
         #expect(checksums.count == 1, "the hash is of the contents, not of their form")
     }
 
     /// Opens a store on `backend` and compares its numbers with those of `store`.
     private func expectSame(_ store: Store, _ backend: any Backend) throws {
         let restored = try Store.open(backend: backend)
-        let (old, new) = (store.numbers(), restored.numbers())
+        let old = store.numbers()
+        let new = restored.numbers()
         #expect(new.currentRevision == old.currentRevision)
         #expect(new.compactRevision == old.compactRevision)
-        #expect(new.appliedIndex == old.appliedIndex && restored.appliedTerm == store.appliedTerm)
-        #expect(new.keys == old.keys && new.rowBytes == old.rowBytes)
+        #expect(new.appliedIndex == old.appliedIndex)
+        #expect(restored.appliedTerm == store.appliedTerm)
+        #expect(new.keys == old.keys)
+        #expect(new.rowBytes == old.rowBytes)
         #expect(restored.stateHash == store.stateHash)
-        let (reader, restoredReader) = (try store.makeReader(), try restored.makeReader())
+
+        let reader = try store.makeReader()
+        let restoredReader = try restored.makeReader()
         #expect(try restoredReader.hash() == (try reader.hash()))
         for revision in max(old.compactRevision, 1)...old.currentRevision {
             #expect(try restoredReader.hashKV(revision: revision) == (try reader.hashKV(revision: revision)))
         }
+
         // The restored store accepts new entries like the original.
         restored.setMeta("lease/new", "x")
         restored.entryApplied(index: restored.appliedIndex.advanced(by: 1), term: Term(8))
@@ -64,6 +75,7 @@ import Testing
             try fixture.run(entries: 150)
             lonely += try Dump(fixture.backend).lonelyChanges
         }
+
         #expect(lonely > 20, "the histories above never have a revision of which compaction has left a part")
     }
 
@@ -73,13 +85,16 @@ import Testing
         var lmdb = LMDBOptions()
         lmdb.mapBytes = 1 << 30
         lmdb.isSyncOff = true
+
         let source = try LMDBBackend.open(path: directory.path + "/source", options: lmdb)
         var fixture = try Fixture(seed: seed, backend: source)
         fixture.valueBytesMax = 5000
         try fixture.run(entries: 200)
+
         let bytes = try fixture.snapshot()
         let target = try LMDBBackend.open(path: directory.path + "/target", options: lmdb)
         let status = try restore(bytes, into: target, &fixture.random, piecesMax: 100_000)
+
         #expect(try Dump(target) == (try Dump(source)))
         #expect(status.header.appliedIndex == fixture.store.appliedIndex)
         try expectSame(fixture.store, target)
@@ -91,23 +106,29 @@ import Testing
         var lmdb = LMDBOptions()
         lmdb.mapBytes = 1 << 30
         lmdb.isSyncOff = true
+
         let backend: any Backend =
             seed % 2 == 0 ? MemoryBackend() : try LMDBBackend.open(path: directory.path + "/data", options: lmdb)
         var fixture = try Fixture(seed: seed, backend: backend)
         try fixture.run(entries: 100)
         let original = try Dump(backend)
+
         let writer = try fixture.writer(.make(level: 1, frameBytes: 2000))
         var bytes: [UInt8] = []
         while let chunk = try writer.nextChunk() {
             bytes += chunk.array
             try fixture.run(entries: 5)
         }
+
         #expect(try Dump(backend) != original)
         let target = MemoryBackend()
         let status = try restore(bytes, into: target, &fixture.random)
         #expect(try Dump(target) == original)
-        #expect(status.header == writer.header && status.header.appliedIndex < fixture.store.appliedIndex)
-        #expect(status.totals == writer.totals && status.streamBytes == writer.streamBytes)
+
+        #expect(status.header == writer.header)
+        #expect(status.header.appliedIndex < fixture.store.appliedIndex)
+        #expect(status.totals == writer.totals)
+        #expect(status.streamBytes == writer.streamBytes)
     }
 
     @Test func sameImageGivesSameBytes() throws {
@@ -121,10 +142,13 @@ import Testing
         var fixture = try Fixture(seed: seed)
         try fixture.run(entries: 150)
         let original = try Dump(fixture.backend)
+
         let bytes = try fixture.mixedSnapshot(frameBytes: 1000)
         let compressed = try fixture.snapshot(.make(level: 1, frameBytes: 1000))
         let stored = try fixture.snapshot(.make(level: 0, frameBytes: 1000))
-        #expect(compressed.count < bytes.count && bytes.count < stored.count)
+        #expect(compressed.count < bytes.count)
+        #expect(bytes.count < stored.count)
+
         let target = MemoryBackend()
         let status = try restore(bytes, into: target, &fixture.random)
         #expect(try Dump(target) == original)
@@ -135,6 +159,7 @@ import Testing
         let fixture = try Fixture(seed: 1)
         let bytes = try fixture.snapshot()
         #expect(bytes.count == 512)
+
         let target = MemoryBackend()
         let restore = try SnapshotRestore(into: target)
         try bytes.withUnsafeBytes { try restore.append($0) }
@@ -150,9 +175,12 @@ import Testing
         try fixture.run(entries: 3)
         let large = try Dump(fixture.backend).records.count { $0.bytes.count > 4000 }
         #expect(large > 0)
+
         let chunks = try fixture.writer(.make(level: 0, frameBytes: 4000)).rest()
         let oversized = chunks.count { $0.count > 4000 + SnapshotFormat.frameHeaderBytes }
-        #expect(oversized > 0 && oversized <= large)
+        #expect(oversized > 0)
+        #expect(oversized <= large)
+
         let status = try inspect(chunks.flatMap(\.array))
         #expect(status.totals.recordCount == UInt64(try Dump(fixture.backend).records.count))
     }
@@ -163,8 +191,10 @@ import Testing
         let writer = try fixture.writer(.make(level: 1, frameBytes: 3000))
         var last = writer.progress
         #expect(last == 0)
+
         while try writer.nextChunk() != nil {
-            #expect(writer.progress >= last && writer.progress <= 1)
+            #expect(writer.progress >= last)
+            #expect(writer.progress <= 1)
             last = writer.progress
         }
         #expect(last == 1)
@@ -174,13 +204,16 @@ import Testing
         let backend = MemoryBackend()
         var fixture = try Fixture(seed: 13, backend: backend)
         try fixture.run(entries: 60)
+
         let victim = try #require(try Dump(backend).records.dropFirst(5).first { $0.bytes.count > 3 })
         #expect(backend.corrupt(victim.revision, byte: 2))
+
         let writer = try fixture.writer()
         #expect(throws: SnapshotError.self) { try writer.rest() }
     }
 }
 
+/// Tests what a restore leaves in its target, even if it fails.
 @Suite struct RestoreTests {
     @Test func refusesABackendThatHoldsSomething() throws {
         var fixture = try Fixture(seed: 3)
@@ -200,15 +233,18 @@ import Testing
         }
         try fixture.persist()
         let bytes = try fixture.snapshot()
+
         let intact = MemoryBackend()
         _ = try restore(bytes, into: intact, &fixture.random, piecesMax: 1 << 20)
         #expect(intact.commitCount >= 3, "the snapshot is too small to be restored in several commits")
+
         for number in 1...intact.commitCount {
             let target = MemoryBackend()
             target.failCommit(number: number, outcome: outcome)
             #expect(throws: SnapshotError.self) {
                 _ = try restore(bytes, into: target, &fixture.random, piecesMax: 1 << 20)
             }
+
             target.crash()
             // Only the last commit makes the target a valid store, in one step.
             if number == intact.commitCount, outcome == .stored {
@@ -223,9 +259,11 @@ import Testing
         var fixture = try Fixture(seed: 5)
         try fixture.run(entries: 100)
         let bytes = try fixture.snapshot()
+
         let target = MemoryBackend()
         let restore = try SnapshotRestore(into: target)
         try bytes.dropLast(512).withUnsafeBytes { try restore.append($0) }
+
         #expect(throws: SnapshotError.self) { try restore.finish() }
         #expect(try Dump(target).meta.isEmpty)
     }
@@ -234,10 +272,12 @@ import Testing
         var fixture = try Fixture(seed: 6)
         try fixture.run(entries: 100)
         let bytes = try fixture.snapshot()
+
         let target = MemoryBackend()
         let restore = try SnapshotRestore(into: target)
         try bytes.withUnsafeBytes { try restore.append($0) }
         _ = try restore.finish { $0.append(MetaChange(key: "member/x", value: "y")) }
+
         let meta = try Dump(target).meta
         #expect(meta.contains(MetaChange(key: "member/x", value: "y")))
         #expect(meta.count == (try Dump(fixture.backend).meta.count) + 1)

@@ -18,17 +18,27 @@ import Testing
 
     @Test func requests() throws {
         var lock = V3lockpb_LockRequest()
-        (lock.name, lock.lease) = (Data("name".utf8), -5)
+        lock.name = Data("name".utf8)
+        lock.lease = -5
         let decodedLock = try bytes(lock).withUnsafeBytes { try LockRequest(decoding: $0) }
-        #expect(decodedLock.name == "name" && decodedLock.lease == -5)
+        #expect(decodedLock.name == "name")
+        #expect(decodedLock.lease == -5)
+
         var campaign = V3electionpb_CampaignRequest()
-        (campaign.name, campaign.lease, campaign.value) = (Data("name".utf8), 31, Data("value".utf8))
+        campaign.name = Data("name".utf8)
+        campaign.lease = 31
+        campaign.value = Data("value".utf8)
         let decodedCampaign = try bytes(campaign).withUnsafeBytes { try CampaignRequest(decoding: $0) }
-        #expect(decodedCampaign.name == "name" && decodedCampaign.lease == 31 && decodedCampaign.value == "value")
+        #expect(decodedCampaign.name == "name")
+        #expect(decodedCampaign.lease == 31)
+        #expect(decodedCampaign.value == "value")
+
         var proclaim = V3electionpb_ProclaimRequest()
         #expect(try bytes(proclaim).withUnsafeBytes { try ProclaimRequest(decoding: $0) }.leader == nil)
+
         proclaim.value = Data("value".utf8)
-        (proclaim.leader.key, proclaim.leader.rev) = (Data("name/1f".utf8), 7)
+        proclaim.leader.key = Data("name/1f".utf8)
+        proclaim.leader.rev = 7
         let decodedProclaim = try bytes(proclaim).withUnsafeBytes { try ProclaimRequest(decoding: $0) }
         #expect(decodedProclaim.leader == LeaderKey(name: Bytes(), key: key, revision: 7, lease: 0))
         #expect(decodedProclaim.value == "value")
@@ -37,12 +47,18 @@ import Testing
     @Test func responses() throws {
         let lock = try V3lockpb_LockResponse(
             serializedBytes: LockResponse(header: header, key: key).encoded().array)
-        #expect(lock.key == Data(key.array) && lock.header.revision == 3)
+        #expect(lock.key == Data(key.array))
+        #expect(lock.header.revision == 3)
+
         let leader = LeaderKey(name: "name", key: key, revision: 7, lease: 31)
         let campaign = try V3electionpb_CampaignResponse(
             serializedBytes: CampaignResponse(header: header, leader: leader).encoded().array)
-        #expect(campaign.leader.rev == 7 && campaign.leader.lease == 31 && campaign.header.raftTerm == 4)
+        #expect(campaign.leader.rev == 7)
+        #expect(campaign.leader.lease == 31)
+        #expect(campaign.header.raftTerm == 4)
+
         let unlock = try V3lockpb_UnlockResponse(serializedBytes: HeaderResponse(header: header).encoded().array)
-        #expect(unlock.header.clusterID == 1 && unlock.header.memberID == 2)
+        #expect(unlock.header.clusterID == 1)
+        #expect(unlock.header.memberID == 2)
     }
 }

@@ -10,6 +10,7 @@ import Testing
             key: "foo", createRevision: 2, modRevision: 300, version: 1, value: "bar", lease: 0)
         #expect(
             record.array == [0x0a, 3, 0x66, 0x6f, 0x6f, 0x10, 2, 0x18, 0xac, 0x02, 0x20, 1, 0x2a, 3, 0x62, 0x61, 0x72])
+
         let tombstone = KeyValueCodec.encode(
             key: "k", createRevision: 0, modRevision: 5, version: 0, value: "", lease: 0)
         #expect(tombstone.array == [0x0a, 1, 0x6b, 0x18, 5])
@@ -28,10 +29,12 @@ import Testing
             RaftEntryRecord(type: 2, term: 0, index: 0, data: "x").encoded().array
                 == [8, 2, 0x10, 0, 0x18, 0, 0x22, 1, 0x78])
         #expect(RaftHardStateRecord().encoded().array == [8, 0, 0x10, 0, 0x18, 0])
+
         #expect(RaftConfStateRecord(voters: [1, 300]).encoded().array == [8, 1, 8, 0xac, 0x02, 0x28, 0])
         #expect(
             RaftMessageRecord(fields: RaftMessageFields(type: 8, to: 1, from: 2, term: 3)).encoded().array
                 == [8, 8, 0x10, 1, 0x18, 2, 0x20, 3, 0x28, 0, 0x30, 0, 0x40, 0, 0x50, 0, 0x58, 0, 0x68, 0])
+
         #expect(RaftConfChangeRecord(id: 1, nodeID: 2).encoded().array == [8, 1, 0x10, 0, 0x18, 2])
         #expect(RaftConfChangeV2Record().encoded().array == [8, 0])
         #expect(
@@ -46,6 +49,7 @@ import Testing
                 .put(PutResponse(header: ResponseHeader(revision: 7))),
                 .txn(TxnResponse(succeeded: false)),
             ])
+
         #expect(
             response.encoded().array
                 == [0x0a, 8, 8, 1, 0x10, 2, 0x18, 7, 0x20, 3] + [0x10, 1]
@@ -57,6 +61,7 @@ import Testing
         let header = ResponseHeader(clusterID: 9, memberID: 8, revision: 70_000, raftTerm: 2)
         let rows: [Bytes] = ["a", "", Bytes([UInt8](repeating: 7, count: 200))]
         let whole = RangeResponse(header: header, records: rows, more: true, count: 1 << 40).encoded()
+
         let size =
             RangeResponseCodec.prefixSize(header: header)
             + rows.reduce(0) { $0 + RangeResponseCodec.rowSize(recordCount: $1.count) }
@@ -68,6 +73,7 @@ import Testing
             RangeResponseCodec.writeTrailer(to: &writer, more: true, count: 1 << 40)
             writer.finish()
         }
+
         #expect(parts == whole)
     }
 
@@ -80,6 +86,7 @@ import Testing
             }
             writer.finish()
         }
+
         #expect(event.array == [0x5a, 3, 0x12, 1, 0x72])
     }
 
@@ -89,6 +96,7 @@ import Testing
         fields.vote = 5
         let entry = RaftEntryRecord(type: 0, term: 3, index: 9, data: "payload")
         let whole = RaftMessageRecord(fields: fields, entries: [entry, entry], context: "c").encoded()
+
         let size =
             RaftMessageCodec.sizeWithoutEntries(fields, contextCount: 1, snapshot: nil)
             + 2 * ProtoSize.message(RaftMessageCodec.entryFieldNumber, entry)
@@ -104,6 +112,7 @@ import Testing
             }
             writer.finish()
         }
+
         #expect(steps == whole)
     }
 
@@ -117,6 +126,7 @@ import Testing
             #expect(request.limit == 6)
             #expect(request.key.elementsEqual([0x61]))
         }
+
         let packed: [UInt8] = [0x0a, 4, 0x2a, 2, 0, 1]
         let unpacked: [UInt8] = [0x0a, 4, 0x28, 0, 0x28, 1]
         for filters in [packed, unpacked] {
@@ -125,9 +135,11 @@ import Testing
                     Issue.record("not a create request")
                     return
                 }
-                #expect(request.filtersPuts && request.filtersDeletes)
+                #expect(request.filtersPuts)
+                #expect(request.filtersDeletes)
             }
         }
+
         let packedVoters: [UInt8] = [0x0a, 3, 1, 0xac, 0x02]
         #expect(try packedVoters.withUnsafeBytes { try RaftConfStateRecord(decoding: $0).voters } == [1, 300])
     }

@@ -43,12 +43,17 @@ import Testing
         let sample = Self.samples[index]
         let type = try type(sample.name)
         var random = RandomValues(seed: 0x5eed)
+
         for round in 0..<200 {
             let message = sample.make(&random)
             let bytes: [UInt8] = try message.serializedBytes()
+
+            // swift-protobuf reads what the gateway writes.
             let text = try json(bytes, type, pieceBytes: 1 + round % 40)
             let read = try Swift.type(of: message).init(jsonUTF8Bytes: text)
             #expect(try read.serializedBytes() as [UInt8] == bytes, "\(String(decoding: text, as: UTF8.self))")
+
+            // The gateway reads what swift-protobuf writes, in each of its styles.
             var options = JSONEncodingOptions()
             options.preserveProtoFieldNames = round % 2 == 0
             options.alwaysPrintEnumsAsInts = round % 3 == 0
@@ -57,6 +62,7 @@ import Testing
             var reader = JSONRequestReader(theirs, type: type)
             let mine = try #require(try reader.next())
             let again = try Swift.type(of: message).init(serializedBytes: mine.array)
+
             #expect(try again.serializedBytes() as [UInt8] == bytes)
             #expect(try reader.next() == nil)
         }
@@ -92,8 +98,11 @@ import Testing
 
     @Test(arguments: 1...9) func messagesAreFoundInPieces(_ pieceBytes: Int) {
         let messages = [#"{"a":"}\"{","b":[{}]}"#, "null", #"{"a":"\\"}"#, "{}"]
-        var (framing, found) = (JSONFraming(), [String]())
-        var (coming, text) = (Array(messages.joined(separator: " \n").utf8)[...], [UInt8]())
+        var framing = JSONFraming()
+        var found = [String]()
+        var coming = Array(messages.joined(separator: " \n").utf8)[...]
+        var text = [UInt8]()
+
         while !coming.isEmpty {
             text += coming.prefix(pieceBytes)
             coming = coming.dropFirst(pieceBytes)
@@ -102,6 +111,7 @@ import Testing
                 text.removeFirst(length)
             }
         }
+
         #expect(found.filter { !$0.isEmpty } == messages)
     }
 

@@ -16,12 +16,15 @@ import Testing
         var random = RandomValues(seed: 0xbad_5eed)
         let reference = target.reference
         let memory = GuardedMemory(capacity: 1 << 20)
-        var (agreed, refused) = (0, 0)
+        var agreed = 0
+        var refused = 0
         var previous: [UInt8] = []
+
         for _ in 0..<Self.mutationsPerTarget {
             let base = try reference?.sample(&random) ?? internalRequest(&random)
             let bytes = mutate(base, with: previous, &random.generator)
             previous = base
+
             let placed = memory.place(bytes)
             let hot: Result<Bytes, WireError> = Result { () throws(WireError) in try target.roundTrip(placed) }
             guard let reference else {
@@ -36,6 +39,7 @@ import Testing
                 }
                 continue
             }
+
             let expected = Result { try reference.canonical(bytes) }
             switch (hot, expected) {
             case (.success(let ours), .success(let theirs)):
@@ -50,6 +54,7 @@ import Testing
             case (.success(let ours), .failure(let error)): Issue.record("\(bytes): decoded to \(ours), not \(error)")
             }
         }
+
         #expect(agreed > Self.mutationsPerTarget / 20)
         #expect(refused > Self.mutationsPerTarget / 20)
     }
@@ -61,6 +66,7 @@ import Testing
         var random = RandomValues(seed: seed)
         let memory = GuardedMemory(capacity: 1 << 20)
         let references = FuzzTarget.allCases.compactMap(\.reference)
+
         for _ in 0..<1_000 {
             let first = try references[random.count(references.count - 1)].sample(&random)
             let second = try references[random.count(references.count - 1)].sample(&random)

@@ -25,6 +25,7 @@ import Testing
         for path in [[2, 4], [3, 4]] as [[UInt32]] {
             let deepest = nested(path, depth: ProtoLimits.txnDepthMax)
             #expect(try deepest.withUnsafeBytes { try TxnRequestView(decoding: $0).encoded() } == deepest)
+
             for depth in [ProtoLimits.txnDepthMax + 1, 5_000] {
                 nested(path, depth: depth).withUnsafeBytes { (bytes) -> Void in
                     #expect(throws: WireError.nestingTooDeep(offset: 0)) { _ = try TxnRequestView(decoding: bytes) }
@@ -36,6 +37,7 @@ import Testing
     @Test func txnResponsesNestToTheLimitOnly() throws {
         let deepest = nested([3, 4], depth: ProtoLimits.txnDepthMax)
         #expect(try deepest.withUnsafeBytes { try TxnResponseView(decoding: $0).responses.count } == 1)
+
         nested([3, 4], depth: ProtoLimits.txnDepthMax + 1).withUnsafeBytes { (bytes) -> Void in
             #expect(throws: WireError.nestingTooDeep(offset: 0)) { _ = try TxnResponseView(decoding: bytes) }
         }
@@ -44,6 +46,7 @@ import Testing
     @Test func raftMessagesNestToTheLimitOnly() throws {
         let deepest = nested([14], depth: ProtoLimits.raftMessageDepthMax)
         #expect(try deepest.withUnsafeBytes { try RaftMessageView(decoding: $0).responses.count } == 1)
+
         nested([14], depth: ProtoLimits.raftMessageDepthMax + 1).withUnsafeBytes { (bytes) -> Void in
             #expect(throws: WireError.nestingTooDeep(offset: 0)) { _ = try RaftMessageView(decoding: bytes) }
         }

@@ -2,7 +2,7 @@ import Foundation
 import MartletEtcdAPI
 import SwiftProtobuf
 
-// Makes random messages of the generated types, and converts them to the project's types field by field.
+// Draws random messages of the generated types. `HotFromGenerated.swift` converts them to the project's types.
 
 extension RandomValues {
     mutating func header() -> Etcdserverpb_ResponseHeader {

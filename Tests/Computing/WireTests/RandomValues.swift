@@ -46,6 +46,7 @@ final class Arena {
 
     func keep(_ data: Data) -> UnsafeRawBufferPointer {
         if data.isEmpty { return UnsafeRawBufferPointer(start: nil, count: 0) }
+
         let block = UnsafeMutableRawBufferPointer.allocate(byteCount: data.count, alignment: 1)
         block.copyBytes(from: data)
         blocks.append(block)
@@ -55,7 +56,7 @@ final class Arena {
     deinit { for block in blocks { block.deallocate() } }
 }
 
-/// Memory that is followed by a protected page. A read of one byte too many ends the process.
+/// Memory that is followed by a protected page. A read of one byte too many crashes the process.
 final class GuardedMemory {
     private let base: UnsafeMutableRawPointer
     private let pageBytes = sysconf(Int32(_SC_PAGESIZE))

@@ -23,6 +23,7 @@ struct ReferenceCodec {
             var options = BinaryDecodingOptions()
             options.discardUnknownFields = true
             let message = try M(serializedBytes: bytes, partial: true, options: options)
+
             let arena = Arena()
             return withExtendedLifetime(arena) { hot(message, arena).encoded() }
         }
@@ -53,6 +54,7 @@ final class MessageShape: @unchecked Sendable {  // immutable after static initi
     func isComparable(_ bytes: UnsafeRawBufferPointer) -> Bool {
         var reader = ProtoReader(bytes)
         var seen: Set<Int> = []
+
         do {
             while let tag = try reader.nextField() {
                 let number = tag.number
@@ -67,7 +69,9 @@ final class MessageShape: @unchecked Sendable {  // immutable after static initi
                     try reader.skip(tag)
                 }
             }
-        } catch { return true }
+        } catch {
+            return true
+        }
         return true
     }
 
@@ -76,6 +80,7 @@ final class MessageShape: @unchecked Sendable {  // immutable after static initi
     static let rangeResponse = MessageShape(single: [1: header], repeated: [2: keyValue])
     static let putResponse = MessageShape(single: [1: header, 2: keyValue])
     static let deleteRangeResponse = MessageShape(single: [1: header], repeated: [3: keyValue])
+
     static let txnRequest: MessageShape = {
         let leaf = MessageShape()
         let operation = MessageShape(single: [1: leaf, 2: leaf, 3: leaf], oneOf: [1, 2, 3, 4])
@@ -83,6 +88,7 @@ final class MessageShape: @unchecked Sendable {  // immutable after static initi
         operation.single[4] = txn
         return txn
     }()
+
     static let txnResponse: MessageShape = {
         let operation = MessageShape(
             single: [1: rangeResponse, 2: putResponse, 3: deleteRangeResponse], oneOf: [1, 2, 3, 4])
@@ -90,10 +96,12 @@ final class MessageShape: @unchecked Sendable {  // immutable after static initi
         operation.single[4] = txn
         return txn
     }()
+
     static let watchRequest = MessageShape(
         single: [1: MessageShape(), 2: MessageShape(), 3: MessageShape()], oneOf: [1, 2, 3])
     static let watchResponse = MessageShape(
         single: [1: header], repeated: [11: MessageShape(single: [2: keyValue, 3: keyValue])])
+
     static let raftSnapshot = MessageShape(single: [2: MessageShape(single: [1: MessageShape()])])
     static let raftEntry = MessageShape(closedEnums: [1: 2])
     static let raftConfChange = MessageShape(closedEnums: [2: 3])

@@ -17,13 +17,16 @@ import Testing
         let reference = try #require(target.reference)
         var random = RandomValues(seed: 0x5eed)
         var distinct: Set<[UInt8]> = []
+
         for _ in 0..<400 {
             let bytes = try reference.sample(&random)
             distinct.insert(bytes)
+
             let again = try bytes.withUnsafeBytes { try target.roundTrip($0) }
             #expect(again.array == bytes)
             #expect(try reference.canonical(bytes).array == bytes)
         }
+
         // The random messages must really differ.
         #expect(distinct.count > 30)
     }
@@ -40,6 +43,7 @@ import Testing
                 $0.username = random.string()
                 $0.authRevision = random.uint64()
             }
+
             for (number, body) in [(InternalRaftRequest.FieldNumber.put, put), (1200, grant)] {
                 let encoded = InternalRaftRequest.encode(
                     id: header.id, fieldNumber: number, body: Bytes(body), userName: Bytes(utf8: header.username),
@@ -50,15 +54,20 @@ import Testing
                     if number == 1200 { $0.authRoleAdd = try Etcdserverpb_AuthRoleAddRequest(serializedBytes: body) }
                 }
                 #expect(encoded.array == (try expected.serializedBytes() as [UInt8]))
+
                 try encoded.withUnsafeBytes {
                     let view = try InternalRaftRequestView(decoding: $0)
                     #expect(view.id == header.id)
                     #expect(view.userName.elementsEqual(header.username.utf8))
                     #expect(view.authRevision == header.authRevision)
                     switch view.body {
-                    case .put(let slice): #expect(number == 4 && slice.elementsEqual(body))
-                    case .other(let other, let slice): #expect(other == 1200 && slice.elementsEqual(body))
-                    default: Issue.record("wrong body")
+                    case .put(let slice):
+                        #expect(number == 4)
+                        #expect(slice.elementsEqual(body))
+                    case .other(let other, let slice):
+                        #expect(other == 1200)
+                        #expect(slice.elementsEqual(body))
+                    default: Issue.record("wrong body: \(view.body)")
                     }
                 }
             }
@@ -72,6 +81,7 @@ import Testing
             $0.header = .with { $0.id = 9 }
         }
         let bytes: [UInt8] = try both.serializedBytes()
+
         #expect(try bytes.withUnsafeBytes { try InternalRaftRequestView(decoding: $0).id } == 7)
     }
 
@@ -83,6 +93,7 @@ import Testing
                 return String(text.prefix { $0 != "(" })
             }
         }
+
         #expect(try body { _ in } == "none")
         #expect(try body { $0.range = .init() } == "range")
         #expect(try body { $0.put = .init() } == "put")
@@ -112,8 +123,13 @@ import Testing
     private func leaseResponses(_ r: inout RandomValues) -> [(any WireEncodable, any Message)] {
         let m = r.header()
         let header = ResponseHeader(m)
-        let (id, time, granted, text) = (r.int64(), r.int64(), r.int64(), r.string())
-        let (keys, leases) = (r.list(3) { $0.data() }, r.list(3) { $0.int64() })
+        let id = r.int64()
+        let time = r.int64()
+        let granted = r.int64()
+        let text = r.string()
+        let keys = r.list(3) { $0.data() }
+        let leases = r.list(3) { $0.int64() }
+
         return [
             (
                 LeaseGrantResponse(header: header, id: id, timeToLiveSeconds: time, error: text),
@@ -129,7 +145,11 @@ import Testing
                     header: header, id: id, timeToLiveSeconds: time, grantedSeconds: granted,
                     keys: keys.map { Bytes($0) }),
                 Etcdserverpb_LeaseTimeToLiveResponse.with {
-                    ($0.header, $0.id, $0.ttl, $0.grantedTtl, $0.keys) = (m, id, time, granted, keys)
+                    $0.header = m
+                    $0.id = id
+                    $0.ttl = time
+                    $0.grantedTtl = granted
+                    $0.keys = keys
                 }
             ),
             (
@@ -145,11 +165,17 @@ import Testing
     private func maintenanceResponses(_ r: inout RandomValues) -> [(any WireEncodable, any Message)] {
         let m = r.header()
         let header = ResponseHeader(m)
-        let (hash, compact, at, left) = (r.uint32(), r.int64(), r.int64(), r.uint64())
-        let (blob, text, snapshotHasHeader) = (r.data(), r.string(), r.bool())
+        let hash = r.uint32()
+        let compact = r.int64()
+        let at = r.int64()
+        let left = r.uint64()
+        let blob = r.data()
+        let text = r.string()
+        let snapshotHasHeader = r.bool()
         let alarms = r.list(3) { $0.alarmMember() }
         let members = r.list(3) { $0.member() }
         let status = r.statusResponse()
+
         return [
             (CompactionResponse(header: header), Etcdserverpb_CompactionResponse.with { $0.header = m }),
             (
@@ -165,7 +191,10 @@ import Testing
             (
                 HashKVResponse(header: header, hash: hash, compactRevision: compact, hashRevision: at),
                 Etcdserverpb_HashKVResponse.with {
-                    ($0.header, $0.hash, $0.compactRevision, $0.hashRevision) = (m, hash, compact, at)
+                    $0.header = m
+                    $0.hash = hash
+                    $0.compactRevision = compact
+                    $0.hashRevision = at
                 }
             ),
             (
@@ -173,7 +202,9 @@ import Testing
                     header: snapshotHasHeader ? header : nil, remainingBytes: left, blob: Bytes(blob), version: text),
                 Etcdserverpb_SnapshotResponse.with {
                     if snapshotHasHeader { $0.header = m }
-                    ($0.remainingBytes, $0.blob, $0.version) = (left, blob, text)
+                    $0.remainingBytes = left
+                    $0.blob = blob
+                    $0.version = text
                 }
             ),
             (

@@ -62,6 +62,7 @@ import Testing
     func tornBlock(geometry: DiskGeometry) throws {
         let log = try makeLog(files, options(geometry))
         let synced = try append(3, bytes: 600, to: log)
+
         files.evict()
         try log.append([testEntry(4, payload: Bytes([UInt8](repeating: 9, count: 5000)))])
 
@@ -76,6 +77,7 @@ import Testing
     func damageInTheLastPage(offset: Int) throws {
         let log = try makeLog(files, options(DiskGeometry(blockBytes: 4096, pageBytes: 65536)))
         var entries = try append(1, bytes: 5000, to: log)
+
         files.flipBit(in: try segmentPaths(files)[0], atByte: offset, bit: 0)
         files.evict()
         entries += try append(1, to: log)
@@ -92,6 +94,7 @@ import Testing
     func largeBatch() throws {
         let log = try makeLog(files, options(DiskGeometry(blockBytes: 65536, pageBytes: 65536)))
         let entries = try append(1, bytes: 5 << 20, to: log) + append(3, bytes: 100, to: log)
+
         files.crash()
         #expect(try openLog(files).recovered.entries == entries)
     }
@@ -125,6 +128,7 @@ import Testing
     func systemReads() throws {
         let directory = try TemporaryDirectory("cold")
         defer { directory.remove() }
+
         let system = SystemFileSystem()
         let path = directory.path("wal")
         let geometry = DiskGeometry(blockBytes: system.blockBytes(path), pageBytes: SystemFileSystem.pageBytes)
@@ -136,7 +140,8 @@ import Testing
         let range = (first: LogIndex(1), end: LogIndex(9))
         let cached = try reader.entries(from: range.first, to: range.end, bytesMax: .max, open: system.openBesideWriter)
         let cold = try reader.entries(from: range.first, to: range.end, bytesMax: .max, open: system.openEvicted)
-        #expect(cached == entries && cold == entries)
+        #expect(cached == entries)
+        #expect(cold == entries)
     }
 
     @Test("A block size that cannot be a part of a page is replaced", arguments: [0, 3000, 1 << 20])

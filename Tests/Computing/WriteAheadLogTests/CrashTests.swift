@@ -30,6 +30,7 @@ import Testing
         for _ in 0..<60 { try clean.step() }
         let operations = clean.fileSystem.operationCount
         #expect(operations > 100)
+
         var met = 0
         for n in 1...operations {
             for errno in [MemoryFault.inputOutputError, MemoryFault.noSpace] {
@@ -40,6 +41,7 @@ import Testing
                 met += driver.failures + driver.noSpace
             }
         }
+
         #expect(met > operations)
     }
 
@@ -55,12 +57,14 @@ import Testing
         var met = 0
         var relieved = 0
         var seedsLeft = 4
+
         for seed in 200..<300 as Range<UInt64> where seedsLeft > 0 {
             var clean = LogDriver(seed: seed, isTight: true)
             for _ in 0..<120 { try clean.step() }
             // Only some runs make the log give up segments.
             guard clean.relieved > 0 else { continue }
             seedsLeft -= 1
+
             let operations = clean.fileSystem.operationCount
             for n in stride(from: 1, through: operations, by: 3) {
                 var driver = LogDriver(seed: seed, isTight: true)
@@ -72,6 +76,7 @@ import Testing
                 relieved += driver.relieved
             }
         }
+
         #expect(met > 200)
         #expect(relieved > 100)
     }
@@ -88,6 +93,7 @@ import Testing
             var clean = LogDriver(seed: seed)
             for _ in 0..<150 { try clean.step() }
             let operations = clean.fileSystem.operationCount(of: kind)
+
             for n in stride(from: 1, through: operations, by: max(1, operations / 12)) {
                 var driver = LogDriver(seed: seed)
                 driver.fileSystem.inject(MemoryFault(kind, after: n))
@@ -96,6 +102,7 @@ import Testing
                 met += driver.failures
             }
         }
+
         #expect(met > 0)
     }
 
@@ -107,13 +114,16 @@ import Testing
         let log = try makeLog(fileSystem, WALOptions(segmentBytes: 16384))
         try log.append([testEntry(1)])
         try log.sync()
+
         let payload = Bytes([UInt8](repeating: 9, count: 3000))
         try log.append([testEntry(2, payload: payload), testEntry(3, payload: payload)])
         fileSystem.inject(MemoryFault(.sync, after: 1))
         #expect(walError { try log.sync() }?.code == .failed)
+
         // The page cache still has all entries, but the disk does not.
         let first = try openLog(fileSystem).recovered
         #expect(first.lastIndex == LogIndex(3))
+
         fileSystem.crash()
         let second = try openLog(fileSystem).recovered
         #expect(second.entries == first.entries)

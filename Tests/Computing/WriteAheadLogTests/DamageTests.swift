@@ -19,6 +19,7 @@ import Testing
             // With small blocks, old records remain after the end of a reused segment.
             options.geometry = DiskGeometry(blockBytes: 512)
             let log = try makeLog(fileSystem, options, salt: seed)
+
             var entries: [Entry] = []
             for i in 0..<count {
                 let index = UInt64(i) + 1
@@ -31,6 +32,7 @@ import Testing
                 try log.sync()
                 fileSystem.evict()
             }
+
             self.entries = entries
             if close { try log.close() }
         }
@@ -48,6 +50,7 @@ import Testing
                 #expect(error.file != nil)
                 return nil
             }
+
             let expected = entries.drop { $0.index <= after }.prefix(recovered.entries.count)
             #expect(recovered.entries == Array(expected))
             return (recovered.entries, recovered.tornBytes)
@@ -67,20 +70,28 @@ import Testing
         func reopen() throws -> WriteAheadLog {
             try WriteAheadLog.open(in: "wal", fileSystem, expecting: testMetadata, after: .zero, options: options).log
         }
+
         var log = try makeLog(fileSystem, options, salt: 1)
         try log.append([testEntry(1, term: 1, payload: Bytes([1]))], hardState: HardState(term: Term(2), commit: .zero))
         try log.close()
+
+        // A later term replaces entry 1.
         log = try reopen()
         try log.append([testEntry(1, term: 2, payload: Bytes(Array(repeating: 7, count: 64)))], hardState: nil)
         try log.close()
+
+        // Entry 2 begins a second segment.
         log = try reopen()
         try log.append([testEntry(2, term: 2, payload: Bytes(Array(repeating: 9, count: 3500)))], hardState: nil)
         try log.close()
+
+        // The damage hits the replacement.
         let paths = try segmentPaths(fileSystem)
         try #require(paths.count == 2)
         let bytes = try #require(fileSystem.contents(of: paths[0]))
         let place = try #require(bytes.firstRange(of: [UInt8](repeating: 7, count: 64)))
         fileSystem.flipBit(in: paths[0], atByte: place.lowerBound, bit: 0)
+
         #expect(throws: WALError.self) { try reopen() }
     }
 
@@ -89,6 +100,7 @@ import Testing
         let sample = try Sample(seed: 3, count: 30, segmentBytes: 4096, close: false)
         let paths = try segmentPaths(sample.fileSystem)
         #expect(paths.count > 1)
+
         for path in paths {
             let bytes = try #require(sample.fileSystem.contents(of: path))
             for length in 0..<bytes.count {
@@ -105,6 +117,7 @@ import Testing
         let base = try sample.base()
         #expect(recycled == (base > .zero))
         let all = sample.entries.drop { $0.index <= base }.count
+
         var refused = 0
         for path in try segmentPaths(sample.fileSystem) {
             let bytes = try #require(sample.fileSystem.contents(of: path))
@@ -115,10 +128,12 @@ import Testing
                     refused += 1
                     continue
                 }
+
                 #expect(result.entries.count == all, "byte \(offset) of \(path)")
                 #expect(offset >= 512)
             }
         }
+
         #expect(refused > 4096)
     }
 
@@ -128,6 +143,7 @@ import Testing
         try sample.fileSystem.remove("wal/synced.mark")
         let base = try sample.base()
         let all = sample.entries.drop { $0.index <= base }.count
+
         var taken = 0
         for path in try segmentPaths(sample.fileSystem) {
             let bytes = try #require(sample.fileSystem.contents(of: path))
@@ -139,9 +155,14 @@ import Testing
                 if result.entries.count < all { taken += 1 }
             }
         }
+
         // In a zero-filled file, nearly every flipped bit can be distinguished from a torn write. In a recycled file,
         // some cannot.
-        if recycled { #expect(taken > 0) } else { #expect(taken < 4) }
+        if recycled {
+            #expect(taken > 0)
+        } else {
+            #expect(taken < 4)
+        }
     }
 
     @Test("Files mutated at random", arguments: 0..<150 as Range<UInt64>)
@@ -151,6 +172,7 @@ import Testing
         let base = try sample.base()
         let paths = try segmentPaths(sample.fileSystem)
         var random = PRNG(seed: seed)
+
         for _ in 0..<20 {
             let damaged = sample.fileSystem.copy(seed: 1)
             for _ in 0...random.next(in: 0..<3) {
@@ -159,6 +181,7 @@ import Testing
                 mutate(&bytes, with: try #require(sample.fileSystem.contents(of: paths[0])), &random)
                 damaged.replaceContents(of: path, with: bytes)
             }
+
             _ = try sample.recover(damaged, after: base)
         }
     }
@@ -167,6 +190,7 @@ import Testing
         if bytes.isEmpty { return }
         let at = random.next(in: 0..<bytes.count)
         let count = random.next(in: 0..<min(700, bytes.count - at) + 1)
+
         switch random.next(in: 0..<7) {
         case 0: bytes[at] = UInt8(truncatingIfNeeded: random.next())
         case 1: for i in at..<at + count { bytes[i] = UInt8(truncatingIfNeeded: random.next()) }
@@ -189,10 +213,12 @@ import Testing
         let sample = try Sample(seed: 3, count: 40, segmentBytes: 4096, close: true)
         let paths = try segmentPaths(sample.fileSystem)
         #expect(paths.count >= 3)
+
         try sample.fileSystem.remove(paths[1])
         let error = walError { _ = try openLog(sample.fileSystem) }
         #expect(error?.code == .missingSegment)
         #expect(error?.file == paths[2])
+
         try sample.fileSystem.remove(paths[0])
         #expect(walError { _ = try openLog(sample.fileSystem) }?.code == .gap)
     }
@@ -201,6 +227,7 @@ import Testing
         let sample = try Sample(seed: 3, count: 40, segmentBytes: 4096, close: true)
         let path = try segmentPaths(sample.fileSystem)[0]
         sample.fileSystem.flipBit(in: path, atByte: 512 + 40, bit: 0)
+
         let error = walError { _ = try openLog(sample.fileSystem) }
         #expect(error?.code == .corrupt)
         #expect(error?.file == path)
@@ -214,10 +241,13 @@ import Testing
         let log = try makeLog(fileSystem)
         try log.append((1...4).map { testEntry($0) })
         try log.sync()
+
+        // The header has 512 bytes, and each record 48. The second record overwrites the third.
         let path = try segmentPaths(fileSystem)[0]
         var bytes = try #require(fileSystem.contents(of: path))
         bytes.replaceSubrange(512 + 96..<512 + 144, with: Array(bytes[512 + 48..<512 + 96]))
         fileSystem.replaceContents(of: path, with: bytes)
+
         let error = walError { _ = try openLog(fileSystem) }
         #expect(error?.code == .corrupt)
         #expect(error?.offset == 512 + 96)
@@ -232,6 +262,7 @@ import Testing
             try change(damaged)
             return walError { _ = try openLog(damaged) }?.code
         }
+
         #expect(try code { $0.flipBit(in: path, atByte: 0, bit: 0) } == .wrongMagic)
         #expect(try code { $0.flipBit(in: path, atByte: 8, bit: 5) } == .corrupt)
         // Another format has another checksum too.
@@ -240,6 +271,7 @@ import Testing
         #expect(try code { $0.replaceContents(of: path, with: Array(bytes[..<100])) } == .corrupt)
         #expect(try code { try $0.rename(path, to: "wal/0000000000000002-0000000000000001.wal") } == .corrupt)
         #expect(try code { _ = try $0.open("wal/other.wal", .create) } == .wrongMagic)
+
         let other = WALMetadata(clusterID: 1, memberID: MemberID(7))
         let error = walError {
             _ = try WriteAheadLog.open(in: "wal", sample.fileSystem, expecting: other, after: .zero)
@@ -250,6 +282,7 @@ import Testing
     @Test("A torn append is cut off, and reported")
     func tornTail() throws {
         let sample = try Sample(seed: 3, count: 10, segmentBytes: 16384, close: false)
+
         // Removes the sync mark, because with the mark the file would count as damaged.
         try sample.fileSystem.remove("wal/synced.mark")
         let path = try #require(segmentPaths(sample.fileSystem).last)
@@ -257,10 +290,12 @@ import Testing
         let end = try #require(bytes.lastIndex { $0 != 0 }) + 1
         for i in end - 30..<end { bytes[i] = 0 }
         sample.fileSystem.replaceContents(of: path, with: bytes)
+
         let (log, recovered) = try openLog(sample.fileSystem)
         #expect(recovered.entries.count >= 9)
         #expect(recovered.tornBytes > 0)
         #expect(recovered.tornAt?.hasPrefix("\(path) at offset ") == true)
+
         let next = testEntry(log.lastIndex.rawValue + 1)
         try log.append([next])
         try log.close()
@@ -279,16 +314,20 @@ import Testing
             try log.append([testEntry(1)])
             try log.sync()
             try log.append([testEntry(2, payload: Bytes([UInt8](repeating: 9, count: 16)))])
+
             let path = try #require(segmentPaths(fileSystem).last)
             var bytes = try #require(fileSystem.contents(of: path))
             let end = try #require(bytes.lastIndex { $0 != 0 }) + 1
             for i in end - 8..<end { bytes[i] = 0 }
             fileSystem.replaceContents(of: path, with: bytes)
+
             fileSystem.inject(MemoryFault(.write, after: 1 + Int(seed % 4)))
             if (try? openLog(fileSystem)) == nil { failures += 1 }
+
             fileSystem.clearFaults()
             #expect(try openLog(fileSystem).recovered.entries == [testEntry(1)], "seed \(seed)")
         }
+
         #expect(failures >= 100)
     }
 
@@ -300,9 +339,12 @@ import Testing
         // The log has its last page in memory.
         try log.append([testEntry(3, payload: Bytes([UInt8](repeating: 1, count: 4096)))])
         try log.sync()
+
         let path = try segmentPaths(fileSystem)[0]
         fileSystem.flipBit(in: path, atByte: 512 + 48 + 41, bit: 3)
+
         #expect(try log.entries(from: LogIndex(1), to: LogIndex(2), bytesMax: 1) == [testEntry(1)])
+
         let error = walError { _ = try log.entries(from: LogIndex(1), to: LogIndex(3), bytesMax: 100) }
         #expect(error?.code == .corrupt)
         #expect(error?.offset == 512 + 48)

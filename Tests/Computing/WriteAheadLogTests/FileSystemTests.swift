@@ -33,32 +33,41 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
     try fileSystem.createDirectory(directory)
     #expect(ioError { try fileSystem.createDirectory("\(root)/missing/b") }?.errno == ENOENT)
     #expect(try fileSystem.list(directory) == [])
+
     #expect(ioError { _ = try fileSystem.open("\(directory)/x", .readWrite) }?.errno == ENOENT)
     let file = try fileSystem.open("\(directory)/x", .createExclusive)
     #expect(ioError { _ = try fileSystem.open("\(directory)/x", .createExclusive) }?.errno == EEXIST)
+
     try write(file, [1, 2, 3], at: 4)
     #expect(try file.size() == 7)
     #expect(try bytes(file, 100) == [0, 0, 0, 0, 1, 2, 3])
     #expect(try bytes(file, 2, at: 5) == [2, 3])
     #expect(try bytes(file, 2, at: 50) == [])
+
     try file.preallocate(5000)
     #expect(try file.size() == 5000)
     try file.preallocate(10)
     #expect(try fileSystem.size("\(directory)/x") == 5000)
+
     try file.truncate(6)
     #expect(try bytes(file, 100) == [0, 0, 0, 0, 1, 2])
+
     try file.syncData()
     try write(try fileSystem.open("\(directory)/b", .create), [9])
     try fileSystem.syncDirectory(directory)
     #expect(try fileSystem.list(directory) == ["b", "x"])
+
     try fileSystem.rename("\(directory)/x", to: "\(directory)/b")
     #expect(try fileSystem.list(directory) == ["b"])
     #expect(try bytes(try fileSystem.open("\(directory)/b", .readOnly), 100) == [0, 0, 0, 0, 1, 2])
     #expect(try fileSystem.exists("\(directory)/b"))
+
     try fileSystem.remove("\(directory)/b")
     #expect(try !fileSystem.exists("\(directory)/b"))
     #expect(try fileSystem.exists(directory))
     #expect(ioError { try fileSystem.remove("\(directory)/b") }?.errno == ENOENT)
+
+    // A removed file stays usable while it is open.
     try write(file, [7], at: 0)
     #expect(try bytes(file, 1) == [7])
     try file.close()
@@ -69,12 +78,14 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
     #expect(refused?.errno == EWOULDBLOCK)
     #expect(refused?.description.contains("another process") == true)
     #expect(refused?.description.contains("uses this data directory") == true)
+
     lock?.release()
     lock = try fileSystem.lock("\(directory)/lock")
     lock = nil
     _ = try fileSystem.lock("\(directory)/lock")
 }
 
+/// Tests the real file system, and the one in memory that stands in for it.
 @Suite struct FileSystemTests {
     @Test func systemContract() throws {
         let directory = try TemporaryDirectory()
@@ -92,17 +103,21 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
         let directory = try TemporaryDirectory()
         defer { directory.remove() }
         let root = directory.path
+
         let error = ioError { _ = try SystemFileSystem().open("\(root)/none", .readOnly) }
         #expect(error?.description == "open \(root)/none: No such file or directory")
+
         let file = try SystemFileSystem().open("\(root)/file", .create)
         let reader = try SystemFileSystem().open("\(root)/file", .readOnly)
         #expect(
             ioError { try write(reader, [1], at: 4096) }?.description.hasPrefix(
                 "write \(root)/file at offset 4096: ") == true)
         try file.close()
+
         var about = stat()
         #expect(stat("\(root)/file", &about) == 0)
         #expect(about.st_mode & 0o777 == 0o600)
+
         let lock = try SystemFileSystem().lock("\(root)/lock")
         let refused = ioError { _ = try SystemFileSystem().lock("\(root)/lock") }
         #expect(refused?.description.contains("(pid \(getpid()))") == true)
@@ -113,15 +128,19 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
     func tornBytesBehindHole(isSynced: Bool) throws {
         let directory = try TemporaryDirectory()
         defer { directory.remove() }
-        let (fileSystem, wal, place) = (SystemFileSystem(), "\(directory.path)/wal", 3 << 20)
+        let fileSystem = SystemFileSystem()
+        let wal = "\(directory.path)/wal"
+        let offset = 3 << 20
         try WriteAheadLog.create(in: wal, fileSystem, metadata: testMetadata, salt: 3).close()
+
         let name = try #require(try fileSystem.list(wal).first { $0.hasSuffix(".wal") })
         let segment = try fileSystem.open("\(wal)/\(name)", .readWrite)
-        try write(segment, [7], at: place)
+        try write(segment, [7], at: offset)
         if isSynced { try segment.syncData() }
-        #expect(segment.writtenEnd > place)
-        #expect(try WriteAheadLog.open(in: wal, fileSystem, after: .zero).recovered.tornBytes > place - 4096)
-        #expect(try bytes(segment, 1, at: place) == [0])
+        #expect(segment.writtenEnd > offset)
+
+        #expect(try WriteAheadLog.open(in: wal, fileSystem, after: .zero).recovered.tornBytes > offset - 4096)
+        #expect(try bytes(segment, 1, at: offset) == [0])
     }
 
     @Test("A log on the real disk")
@@ -133,6 +152,7 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
         let fileSystem = SystemFileSystem()
         let log = try WriteAheadLog.create(
             in: "\(root)/wal", fileSystem, metadata: testMetadata, salt: 3, options: options)
+
         let entries = (1...300).map {
             testEntry($0, payload: Bytes([UInt8](repeating: UInt8($0 & 255), count: 100)))
         }
@@ -144,9 +164,11 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
                 try log.truncatePrefix(through: LogIndex(entry.index.rawValue / 2))
             }
         }
+
         let first = log.firstIndex
         #expect(first > LogIndex(100))
         try log.close()
+
         let recovered = try WriteAheadLog.open(
             in: "\(root)/wal", fileSystem, after: LogIndex(first.rawValue - 1), options: options
         ).recovered
@@ -162,14 +184,17 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
         try fileSystem.syncDirectory("d")
         try write(file, [UInt8](repeating: 1, count: 2048))
         try file.syncData()
+
         try write(file, [UInt8](repeating: 2, count: 2048), at: 512)
         _ = try fileSystem.open("d/new", .create)
         try fileSystem.remove("d/kept")
         fileSystem.crash()
+
         #expect(ioError { try file.syncData() }?.errno == EBADF)
         let names = try fileSystem.list("d")
         // The crash keeps none, one or both of these operations, in order: create `new`, remove `kept`.
         #expect([["kept"], ["kept", "new"], ["new"]].contains(names))
+
         guard names.contains("kept") else { return }
         let contents = try #require(fileSystem.contents(of: "d/kept"))
         #expect(contents[..<512].allSatisfy { $0 == 1 })
@@ -189,6 +214,7 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
             fileSystem.crash()
             return try #require(fileSystem.contents(of: "f"))
         }
+
         var seen: Set<[UInt8]> = []
         for seed in 0..<30 as Range<UInt64> {
             #expect(try run(seed) == run(seed))
@@ -200,17 +226,21 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
     @Test func memoryFaultsAndCapacity() throws {
         let fileSystem = MemoryFileSystem(seed: 1, capacityBytes: 1000)
         let file = try fileSystem.open("f", .create)
+
         fileSystem.inject(MemoryFault(.write, after: 2))
         try write(file, [1])
         #expect(ioError { try write(file, [2]) }?.errno == EIO)
         try write(file, [3])
+
         #expect(ioError { try file.preallocate(1001) }?.isNoSpace == true)
         try file.preallocate(1000)
         #expect(try fileSystem.freeBytes("f") == 0)
+
         fileSystem.inject(MemoryFault(.sync, after: 1, errno: MemoryFault.noSpace, forever: true))
         for _ in 0..<3 { #expect(ioError { try file.syncData() }?.isNoSpace == true) }
         fileSystem.clearFaults()
         try file.syncData()
+
         #expect(fileSystem.operationCount(of: .sync) == 4)
         #expect(fileSystem.operationCount(of: .write) == 3)
     }

@@ -23,6 +23,7 @@ import Testing
             in: "wal", files, metadata: Self.metadata, salt: seed, options: options)
         try log.append(entries(1...5), hardState: HardState(term: Term(1)))
         try log.sync()
+
         files.inject(MemoryFault(.write, after: 1))
         #expect(throws: WALError.self) { try log.append(self.entries(6...9)) }
         files.clearFaults()
@@ -37,8 +38,11 @@ import Testing
             files.inject(MemoryFault(.write, after: count))
             _ = try? WriteAheadLog.open(in: "wal", files, expecting: Self.metadata, after: .zero)
             files.clearFaults()
+
             let (log, recovered) = try WriteAheadLog.open(in: "wal", files, expecting: Self.metadata, after: .zero)
-            #expect(recovered.lastIndex >= LogIndex(5) && recovered.lastIndex <= LogIndex(9))
+            #expect(recovered.lastIndex >= LogIndex(5))
+            #expect(recovered.lastIndex <= LogIndex(9))
+
             try log.append(entries(recovered.lastIndex.rawValue + 1...recovered.lastIndex.rawValue + 1))
             try log.sync()
             try log.close()

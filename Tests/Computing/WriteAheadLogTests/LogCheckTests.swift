@@ -4,6 +4,7 @@ import MartletPrimitives
 import MartletWriteAheadLog
 import Testing
 
+/// Tests the background check of a log, and what is done with a damaged segment.
 @Suite struct LogCheckTests {
     private let files = MemoryFileSystem(seed: 1)
     private let payload = Bytes([UInt8](repeating: 7, count: 300))
@@ -33,7 +34,9 @@ import Testing
     @Test("A flipped bit in a header or in a synced record is found in its segment")
     func flips() throws {
         let log = try filledLog()
-        #expect(try pass() == [] && log.segmentCount == 3)
+        #expect(try pass() == [])
+        #expect(log.segmentCount == 3)
+
         for (place, path) in try segmentPaths().enumerated() {
             for offset in stride(from: 0, to: 3000, by: 61) {
                 files.flipBit(in: path, atByte: offset, bit: offset % 8)
@@ -63,6 +66,7 @@ import Testing
     func inUse(seed: UInt64) throws {
         let log = try filledLog()
         var random = PRNG(seed: seed)
+
         let damaged = try pass {
             for _ in 0..<random.next(in: 0..<8) where log.lastIndex < LogIndex(200) {
                 try log.append([testEntry(log.lastIndex.rawValue + 1, payload: payload)])
@@ -70,6 +74,7 @@ import Testing
                 if random.chance(oneIn: 9) { try log.truncatePrefix(through: log.lastIndex) }
             }
         }
+
         #expect(damaged == [])
     }
 
@@ -77,11 +82,14 @@ import Testing
     func retirement(segment: Int) throws {
         let log = try filledLog()
         files.flipBit(in: try segmentPaths()[segment - 1], atByte: 600, bit: 0)
+
         #expect(try !log.retire(segment: UInt64(segment), through: LogIndex(5)))
         #expect(log.firstIndex == LogIndex(1))
+
         try log.append([testEntry(31)])
         #expect(try log.retire(segment: UInt64(segment), through: LogIndex(30)))
         #expect(try pass() == [])
+
         files.crash()
         #expect(try openLog(files, after: 30).recovered.entries == [testEntry(31)])
     }
@@ -92,11 +100,16 @@ import Testing
         let paths = try segmentPaths()
         files.flipBit(in: paths[1], atByte: 600, bit: 0)
         files.flipBit(in: paths[2], atByte: 40, bit: 0)
+
         var entries: [(index: UInt64, isIntact: Bool)] = []
         let salvage = try LogSalvage(
             in: "wal", files, open: { (path) throws(IOError) in try files.open(path, .readOnly) },
             visit: { entries.append(($0.index.rawValue, $1)) })
-        #expect(entries.map(\.index) == Array(1...30) && entries.filter { !$0.isIntact }.map(\.index) == [11])
-        #expect(salvage.lastIndex == LogIndex(30) && salvage.knowsEnd && salvage.metadata == testMetadata)
+
+        #expect(entries.map(\.index) == Array(1...30))
+        #expect(entries.filter { !$0.isIntact }.map(\.index) == [11])
+        #expect(salvage.lastIndex == LogIndex(30))
+        #expect(salvage.knowsEnd)
+        #expect(salvage.metadata == testMetadata)
     }
 }

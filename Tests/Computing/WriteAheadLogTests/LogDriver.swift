@@ -33,6 +33,7 @@ struct LogDriver {
         self.isTight = isTight
         var random = PRNG(seed: seed)
         fileSystem = MemoryFileSystem(seed: random.next())
+
         options = WALOptions(
             segmentBytes: isTight ? 65536 : [4096, 8192, 32768][random.next(in: 0..<3)],
             retainedBytes: [0, 0, 20000][random.next(in: 0..<3)],
@@ -43,6 +44,7 @@ struct LogDriver {
             let blockBytes = [512, 1024, 4096][random.next(in: 0..<3)]
             options.geometry = DiskGeometry(blockBytes: blockBytes, pageBytes: blockBytes << random.next(in: 0..<5))
         }
+
         self.random = random
         if isTight { fileSystem.setCapacity(bytes: capacityBytes) }
     }
@@ -50,6 +52,7 @@ struct LogDriver {
     /// Makes one random call, or stops the process or the machine.
     mutating func step() throws {
         guard let log else { return try reopen() }
+
         if isCold { fileSystem.evict() }
         if isTight, random.chance(oneIn: 4) {
             // Other programs also use the disk.
@@ -58,6 +61,7 @@ struct LogDriver {
             capacityBytes = used + [0, 3000, 10_000, 25_000, 70_000, 300_000, 1_000_000][random.next(in: 0..<7)]
             fileSystem.setCapacity(bytes: capacityBytes)
         }
+
         do {
             // The store has installed a snapshot, and the log does not know it yet.
             if log.lastIndex < truncated { return try restart(log) }
@@ -91,6 +95,7 @@ struct LogDriver {
         log = nil
         lateRead = nil
         if isCold { fileSystem.evict() }
+
         do throws(WALError) {
             if try WriteAheadLog.exists(in: "wal", fileSystem) {
                 let (log, recovered) = try WriteAheadLog.open(
@@ -119,6 +124,7 @@ struct LogDriver {
         case 1: break
         default: fileSystem.crash()
         }
+
         log = nil
         try reopen()
     }
@@ -153,9 +159,11 @@ struct LogDriver {
         var entries: [Entry] = []
         let commit = max(log.hardState.commit, truncated)
         var index = log.lastIndex.advanced(by: 1)
+        // Sometimes the batch replaces entries that are not committed.
         if random.chance(oneIn: 5), log.lastIndex > commit {
             index = commit.advanced(by: 1 + random.next(in: 0..<Int(log.lastIndex.rawValue - commit.rawValue)))
         }
+
         for _ in 0..<random.next(in: 0..<8) {
             entries.append(
                 Entry(
@@ -163,6 +171,7 @@ struct LogDriver {
                     kind: EntryKind(rawValue: UInt8(random.next(in: 0..<3)))!, payload: payload()))
             index = index.advanced(by: 1)
         }
+
         var state: HardState?
         let last = entries.last?.index ?? log.lastIndex
         if random.chance(oneIn: 2) {
@@ -171,6 +180,7 @@ struct LogDriver {
                 term: Term(UInt64(random.next(in: 0..<100))), vote: MemberID(UInt64(random.next(in: 0..<3))),
                 commit: log.hardState.commit.advanced(by: random.next(in: 0..<room + 1)))
         }
+
         let before = model
         model.append(entries.map { .entry($0) } + (state.map { [.hardState($0)] } ?? []))
         do {
@@ -190,6 +200,7 @@ struct LogDriver {
             default: random.next(in: 2000..<9000)
             }
         if random.chance(oneIn: 6) { return Bytes([UInt8](repeating: 0, count: count)) }
+
         let pattern = random.next()
         // Unoptimised, a generic loop here would take longer than all the work of the log.
         return Bytes(count: count) { bytes in
@@ -206,6 +217,7 @@ struct LogDriver {
     private mutating func restart(_ log: WriteAheadLog) throws {
         let position = EntryID(term: Term(9), index: truncated)
         let state = HardState(term: Term(9), vote: .none, commit: position.index)
+
         let before = model
         model.append([.restart(position, state)])
         do {
@@ -221,18 +233,22 @@ struct LogDriver {
         #expect(log.lastIndex == contents.last)
         #expect(log.hardState == contents.hardState)
         #expect(log.firstIndex <= max(truncated, contents.base.index).advanced(by: 1))
+
         let held = contents.entries(after: LogIndex(log.firstIndex.rawValue - 1))
         for entry in held { #expect(log.term(at: entry.index) == entry.term) }
         if held.isEmpty { return }
+
         if isCold {
             try finishLateRead()
             lateRead = (try log.makeReader(), held)
         }
+
         let low = random.next(in: 0..<held.count)
         let high = random.next(in: low..<held.count + 1)
         let bytesMax = random.chance(oneIn: 2) ? Int.max : random.next(in: 0..<3000)
         let end = high < held.count ? held[high].index : log.lastIndex.advanced(by: 1)
         let read = try log.entries(from: held[low].index, to: end, bytesMax: bytesMax)
+
         #expect(read == Array(held[low..<low + read.count]))
         if high > low {
             #expect(!read.isEmpty)
@@ -259,6 +275,7 @@ struct LogDriver {
                 #expect(walError { try log.truncatePrefix(through: .zero) } == error)
                 #expect(log.failure == error)
             }
+
             self.log = nil
             fileSystem.clearFaults()
             if random.chance(oneIn: 2) { fileSystem.crash() }

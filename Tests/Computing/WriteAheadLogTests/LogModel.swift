@@ -65,6 +65,7 @@ struct LogModel {
                 match = candidate
             }
         }
+
         #expect(
             matches,
             """
@@ -72,6 +73,7 @@ struct LogModel {
             durable: \(durable.last), \(durable.hardState); \(unsynced.count) records after
             """,
             sourceLocation: sourceLocation)
+
         durable = match
         contents = match
         unsynced = []

@@ -25,6 +25,7 @@ import Testing
                 copies.append(try #require(fileSystem.contents(of: path)))
             }
         }
+
         self.copies = copies
         path = try #require(try segmentPaths(fileSystem).last)
     }
@@ -33,6 +34,7 @@ import Testing
     private func refusal(_ change: (MemoryFileSystem) throws -> Void) throws -> WALError? {
         let damaged = fileSystem.copy(seed: 1)
         try change(damaged)
+
         do throws(WALError) {
             let recovered = try WriteAheadLog.open(
                 in: "wal", damaged, expecting: testMetadata, after: .zero, options: options
@@ -40,7 +42,8 @@ import Testing
             #expect(recovered.lastIndex == LogIndex(45))
             return nil
         } catch {
-            #expect(error.isLoss && error.file != nil, "\(error)")
+            #expect(error.isLoss, "\(error)")
+            #expect(error.file != nil, "\(error)")
             return error
         }
     }
@@ -60,12 +63,14 @@ import Testing
     func zeros() throws {
         let bytes = try #require(copies.last)
         let end = try #require(bytes.lastIndex { $0 != 0 }) + 1
+
         for start in stride(from: 512, to: end, by: 8) {
             for count in [8, 600, bytes.count] {
                 var damaged = bytes
                 for offset in start..<min(start + count, bytes.count) { damaged[offset] = 0 }
                 // The padding has zeros anyway.
                 if damaged == bytes { continue }
+
                 let error = try refusal { $0.replaceContents(of: path, with: damaged) }
                 #expect(error != nil, "\(count) zeros at \(start)")
             }
@@ -75,8 +80,10 @@ import Testing
     @Test("For an older copy of the newest segment the error names the lost entries")
     func olderCopy() throws {
         #expect(copies.count > 5)
+
         for (place, copy) in copies.dropLast().enumerated() {
             let error = try refusal { $0.replaceContents(of: path, with: copy) }
+
             let first = 45 - (copies.count - 1 - place) + 1
             let lost = first == 45 ? "entry 45 is lost" : "entries \(first) to 45 are lost"
             #expect(error?.message.contains(lost) == true, "\(String(describing: error))")
@@ -98,9 +105,12 @@ import Testing
             try log.append([testEntry(index)])
             if index % 3 != 0 { try log.sync() }
         }
+
         let last = UInt64(49 + seed)
         let synced = last % 3 == 0 ? last - 1 : last
+
         fileSystem.crash()
+
         #expect(try openLog(fileSystem, options).recovered.lastIndex >= LogIndex(synced))
     }
 
@@ -109,18 +119,23 @@ import Testing
         var bytes = [UInt8](repeating: 0, count: 8192)
         bytes.replaceSubrange(0..<Self.earlierHead.count, with: Self.earlierHead)
         bytes.replaceSubrange(508..<508 + Self.earlierRecords.count, with: Self.earlierRecords)
+
         let files = MemoryFileSystem(seed: 1)
         try files.createDirectory("wal")
         let path = "wal/0000000000000001-0000000000000002.wal"
         _ = try files.open(path, .create)
         files.replaceContents(of: path, with: bytes)
+
         let (log, recovered) = try WriteAheadLog.open(in: "wal", files, after: LogIndex(1))
         #expect(
             recovered.entries.map(\.index.rawValue) == [2, 3, 4, 5, 6, 7].prefix(recovered.entries.count).map { $0 })
-        #expect(recovered.entries.count >= 5 && recovered.tornBytes == 0)
+        #expect(recovered.entries.count >= 5)
+        #expect(recovered.tornBytes == 0)
+
         try log.append([testEntry(log.lastIndex.rawValue + 1, term: 2)])
         try log.sync()
         #expect(try WriteAheadLog.open(in: "wal", files, after: LogIndex(1)).recovered.lastIndex == log.lastIndex)
+
         // A truncated segment is still detected by its length.
         files.replaceContents(of: path, with: Array(bytes[..<8000]))
         #expect(walError { _ = try WriteAheadLog.open(in: "wal", files, after: LogIndex(1)) }?.code == .corrupt)

@@ -10,19 +10,23 @@ import Testing
 
     @Test func nothingThenALog() throws {
         #expect(try WriteAheadLog.origin(in: "wal", fileSystem) == nil)
+
         let start = EntryID(term: Term(3), index: LogIndex(9))
         try WriteAheadLog.create(
             in: "wal", fileSystem, metadata: testMetadata, salt: 1, start: start,
             hardState: HardState(term: Term(3), commit: LogIndex(9))
         ).close()
+
         let origin = try #require(try WriteAheadLog.origin(in: "wal", fileSystem))
-        #expect(origin.metadata == testMetadata && origin.start == start)
+        #expect(origin.metadata == testMetadata)
+        #expect(origin.start == start)
     }
 
     @Test func damagedHeaders() throws {
         try makeLog(fileSystem).close()
         let path = "wal/" + (try #require(try fileSystem.list("wal").first { $0.hasSuffix(".wal") }))
         let bytes = try #require(fileSystem.contents(of: path))
+
         for offset in stride(from: 0, to: 512, by: 7) {
             var damaged = bytes
             damaged[offset] ^= 1
@@ -30,6 +34,7 @@ import Testing
             let error = walError { _ = try WriteAheadLog.origin(in: "wal", fileSystem) }
             #expect(error?.file == path, "offset \(offset)")
         }
+
         fileSystem.replaceContents(of: path, with: Array(bytes[..<300]))
         #expect(walError { _ = try WriteAheadLog.origin(in: "wal", fileSystem) }?.code == .corrupt)
     }
@@ -42,6 +47,7 @@ import Testing
         let fileSystem = MemoryFileSystem(seed: seed)
         var log = try makeLog(fileSystem, WALOptions(segmentBytes: 4096, retainedBytes: 0))
         var term: UInt64 = 1
+
         for _ in 0..<120 {
             if random.chance(oneIn: 5) { term += 1 }
             switch random.next(in: 0..<12) {
@@ -63,6 +69,7 @@ import Testing
                 let payload = Bytes([UInt8](repeating: 7, count: random.next(in: 0..<900)))
                 try log.append([testEntry(log.lastIndex.rawValue + 1, term: term, payload: payload)])
             }
+
             let runs = log.termRuns
             var index = LogIndex(log.firstIndex.rawValue - 1)
             while index <= log.lastIndex {
@@ -70,8 +77,10 @@ import Testing
                 #expect(run?.term == log.term(at: index), "entry \(index.rawValue) in \(runs)")
                 index = index.advanced(by: 1)
             }
+
             for (run, next) in zip(runs, runs.dropFirst()) {
-                #expect(run.index < next.index && run.term != next.term)
+                #expect(run.index < next.index)
+                #expect(run.term != next.term)
             }
         }
     }

@@ -33,6 +33,7 @@ import Testing
         fileSystem.setCapacity(bytes: freeKilobytes << 10)
         let log = try makeLog(fileSystem, Self.options)
         #expect(log.bytesOnDisk == segmentKilobytes << 10)
+
         try log.close()
         #expect(try openLog(fileSystem, Self.options).log.bytesOnDisk == segmentKilobytes << 10)
     }
@@ -41,6 +42,7 @@ import Testing
     func create() throws {
         fileSystem.setCapacity(bytes: 4000)
         #expect(walError { _ = try makeLog(fileSystem, Self.options) }?.code == .noSpace)
+
         fileSystem.setCapacity(bytes: 4096)
         let log = try makeLog(fileSystem, Self.options)
         try log.append([entry(1)])
@@ -51,9 +53,12 @@ import Testing
     @Test("No segment is prepared in the room that is reserved for others")
     func reserve() throws {
         let log = try makeLog(fileSystem, Self.options)
+
         try leave(12 * Self.kilobyte - 1)
         #expect(walError { try log.reserveNextSegment() }?.code == .noSpace)
-        #expect(try segmentPaths(fileSystem).count == 1 && !fileSystem.exists("wal/next.spare"))
+        #expect(try segmentPaths(fileSystem).count == 1)
+        #expect(try !fileSystem.exists("wal/next.spare"))
+
         try leave(12 * Self.kilobyte)
         try log.reserveNextSegment()
         #expect(log.isNextSegmentReserved)
@@ -65,15 +70,19 @@ import Testing
         fileSystem.setCapacity(bytes: 4096)
         let log = try makeLog(fileSystem, Self.options)
         try log.append([entry(1)])
+
         try leave(8192)
         // This entry is larger than the smallest segment.
         try log.append([entry(2, bytes: 7000)])
         try log.sync()
+
         #expect(walError { try log.append([entry(3)]) }?.code == .noSpace)
         #expect(log.failure == nil)
+
         try leave(4096)
         try log.append([entry(3)])
         try log.sync()
+
         fileSystem.crash()
         #expect(try openLog(fileSystem, Self.options).recovered.entries == [entry(1), entry(2, bytes: 7000), entry(3)])
     }
@@ -85,21 +94,27 @@ import Testing
         let last = LogIndex(40)
         let before = log.bytesOnDisk
         #expect(log.segmentCount == 2)
+
         try log.truncatePrefix(through: last)
         #expect(log.bytesOnDisk == before)
+
         try leave(127 * Self.kilobyte)
         try log.truncatePrefix(through: last)
         #expect(log.segmentCount == 1)
         #expect(try !log.releaseSpace(through: last))
+
         // On a small disk the log continues with small segments. All of them except the last one can be removed, too.
         try leave(40 * Self.kilobyte)
         for index in 41...50 as ClosedRange<UInt64> { try log.append([entry(index)]) }
         #expect(try !log.releaseSpace(through: last))
+
         try leave(0)
         #expect(walError { try log.append([entry(51)]) }?.code == .noSpace)
+
         let end = LogIndex(50)
         #expect(try log.releaseSpace(through: end))
         #expect(log.segmentCount == 1)
+
         try log.append([testEntry(end.rawValue + 1)])
         fileSystem.crash()
         let recovered = try openLog(fileSystem, after: end.rawValue, Self.options).recovered
@@ -111,14 +126,17 @@ import Testing
         let log = try makeLog(fileSystem, Self.options)
         try log.reserveNextSegment()
         #expect(log.bytesOnDisk == 128 * Self.kilobyte)
+
         try leave(16 * Self.kilobyte)
         #expect(!log.isSpaceScarce)
         #expect(try !log.releaseSpace(through: .zero))
+
         try leave(16 * Self.kilobyte - 1)
         #expect(log.isSpaceScarce)
         #expect(try log.releaseSpace(through: .zero))
         #expect(log.bytesOnDisk == 64 * Self.kilobyte)
         #expect(try used() == 64 * Self.kilobyte + Self.markBytes)
+
         fileSystem.setCapacity(bytes: .max)
         try log.reserveNextSegment()
         #expect(log.bytesOnDisk == 128 * Self.kilobyte)
@@ -129,17 +147,20 @@ import Testing
         var log = try makeLog(fileSystem, Self.options)
         try log.reserveNextSegment()
         try log.close()
+
         log = try openLog(fileSystem, Self.options).log
         if isTight { try leave(8 * Self.kilobyte) }
         try log.reserveNextSegment()
         #expect(log.bytesOnDisk == (isTight ? 72 : 128) * Self.kilobyte)
         #expect(try used() == log.bytesOnDisk + Self.markBytes)
+
         var entries: [Entry] = []
         for index in 1...24 as ClosedRange<UInt64> {
             entries.append(entry(index))
             try log.append([entry(index)])
         }
-        #expect(log.segmentCount == 2 || isTight)
+        if !isTight { #expect(log.segmentCount == 2) }
+
         try log.sync()
         fileSystem.crash()
         #expect(try openLog(fileSystem, Self.options).recovered.entries == entries)

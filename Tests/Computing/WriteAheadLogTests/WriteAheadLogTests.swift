@@ -4,6 +4,7 @@ import MartletPrimitives
 import MartletWriteAheadLog
 import Testing
 
+/// Tests appends, reads and reopening of a log on a healthy disk.
 @Suite struct WriteAheadLogTests {
     private let fileSystem = MemoryFileSystem(seed: 1)
 
@@ -14,9 +15,11 @@ import Testing
             testEntry(3, term: 2, payload: "\0\u{1}"),
         ]
         let state = HardState(term: Term(2), vote: MemberID(7), commit: LogIndex(2))
+
         try log.append(entries, hardState: state)
         try log.sync()
         #expect(try log.entries(from: LogIndex(1), to: LogIndex(4), bytesMax: .max) == entries)
+
         try log.close()
         for after in 0...3 {
             let recovered = try openLog(fileSystem, after: UInt64(after)).recovered
@@ -32,6 +35,7 @@ import Testing
     @Test func openOfNothingAndCreateTwice() throws {
         #expect(try !WriteAheadLog.exists(in: "wal", fileSystem))
         #expect(walError { _ = try openLog(fileSystem) }?.code == .notFound)
+
         try makeLog(fileSystem).close()
         #expect(try WriteAheadLog.exists(in: "wal", fileSystem))
         #expect(walError { _ = try makeLog(fileSystem) }?.code == .alreadyExists)
@@ -53,11 +57,13 @@ import Testing
         #expect(log.firstIndex == LogIndex(101))
         #expect(log.term(at: LogIndex(100)) == Term(4))
         #expect(log.term(at: LogIndex(101)) == nil)
+
         try log.append([testEntry(101, term: 5)])
         try log.close()
         let recovered = try openLog(fileSystem, after: 100).recovered
         #expect(recovered.entries == [testEntry(101, term: 5)])
         #expect(recovered.hardState == state)
+
         #expect(walError { _ = try openLog(fileSystem, after: 99) }?.code == .gap)
     }
 
@@ -73,12 +79,15 @@ import Testing
             if index % 2 == 0 { try log.reserveNextSegment() }
         }
         try log.sync()
+
         #expect(log.segmentCount > 15)
         for index in 1...200 { #expect(log.term(at: LogIndex(UInt64(index))) == entries[index - 1].term) }
+
         #expect(try log.entries(from: LogIndex(1), to: LogIndex(201), bytesMax: .max) == entries)
         #expect(try log.entries(from: LogIndex(77), to: LogIndex(150), bytesMax: 900) == Array(entries[76..<79]))
         #expect(try log.entries(from: LogIndex(77), to: LogIndex(150), bytesMax: 1) == [entries[76]])
         #expect(try log.entries(from: LogIndex(201), to: LogIndex(300), bytesMax: 1) == [])
+
         fileSystem.crash()
         let recovered = try openLog(fileSystem, after: 150).recovered
         #expect(recovered.entries == Array(entries[150...]))
@@ -90,9 +99,11 @@ import Testing
         let entries = (1...5 as ClosedRange<UInt64>).map {
             testEntry($0, payload: Bytes([UInt8](repeating: UInt8($0), count: 10000)))
         }
+
         try log.append(entries)
         try log.append([testEntry(6)])
         try log.close()
+
         #expect(try openLog(fileSystem).recovered.entries == entries + [testEntry(6)])
     }
 
@@ -104,6 +115,7 @@ import Testing
         try log.append((20...30).map { testEntry($0, term: 2, payload: Bytes([UInt8](repeating: 2, count: 400))) })
         try log.append((31...33).map { testEntry($0, term: 3) })
         try log.append((25...26).map { testEntry($0, term: 4) })
+
         #expect(log.lastIndex == LogIndex(26))
         let terms = [Term](repeating: Term(1), count: 19) + [Term](repeating: Term(2), count: 5) + [Term(4), Term(4)]
         let read = try log.entries(from: LogIndex(1), to: LogIndex(99), bytesMax: .max)
@@ -111,6 +123,7 @@ import Testing
         #expect(read.map(\.index.rawValue) == Array(1...26))
         #expect((1...26).map { log.term(at: LogIndex($0)) } == terms)
         #expect(log.term(at: LogIndex(27)) == nil)
+
         try log.close()
         for after in [0, 19, 22, 24, 26] {
             let recovered = try openLog(fileSystem, after: UInt64(after), options).recovered
@@ -121,14 +134,17 @@ import Testing
     @Test func restartsBehindASnapshot() throws {
         let log = try makeLog(fileSystem)
         try log.append((1...5).map { testEntry($0) })
+
         let position = EntryID(term: Term(3), index: LogIndex(70))
         let state = HardState(term: Term(3), vote: .none, commit: LogIndex(70))
         try log.restart(after: position, hardState: state)
         #expect(log.lastIndex == LogIndex(70))
         #expect(log.term(at: LogIndex(70)) == Term(3))
         #expect(walError { _ = try log.entries(from: LogIndex(5), to: LogIndex(6), bytesMax: 1) }?.code == .compacted)
+
         try log.append([testEntry(71, term: 3)])
         try log.close()
+
         let (reopened, recovered) = try openLog(fileSystem, after: 70)
         #expect(recovered.entries == [testEntry(71, term: 3)])
         #expect(recovered.hardState == state)
@@ -141,6 +157,7 @@ import Testing
         let log = try makeLog(fileSystem)
         try log.append((1...5).map { testEntry($0) })
         try log.close()
+
         let recovered = try openLog(fileSystem, after: 70).recovered
         #expect(recovered.lastIndex == LogIndex(5))
         #expect(recovered.entries.isEmpty)
@@ -150,6 +167,7 @@ import Testing
         let log = try makeLog(fileSystem)
         try log.close()
         try log.close()
+
         #expect(walError { try log.append([testEntry(1)]) }?.code == .closed)
         #expect(walError { try log.sync() }?.code == .closed)
     }
@@ -161,10 +179,12 @@ import Testing
         let log = try makeLog(fileSystem, options)
         let writes = fileSystem.operationCount(of: .write)
         let syncs = fileSystem.operationCount(of: .sync)
+
         try log.append((1...100).map { testEntry($0) }, hardState: HardState(term: Term(1), commit: LogIndex(100)))
         try log.sync()
         try log.sync()
         try log.append([])
+
         #expect(fileSystem.operationCount(of: .write) == writes + 2)
         #expect(fileSystem.operationCount(of: .sync) == syncs + 1)
     }
@@ -177,12 +197,14 @@ import Testing
         let entries = [100, 100, 100, 5000, 100, 100].enumerated().map { index, size in
             testEntry(UInt64(index + 1), payload: Bytes([UInt8](repeating: 1, count: size)))
         }
+
         let writes = try entries.map { entry in
             let before = fileSystem.operationCount(of: .write)
             try log.append([entry])
             return fileSystem.operationCount(of: .write) - before
         }
         #expect(writes == [2, 1, 1, 1, 2, 1])
+
         try log.close()
         #expect(try openLog(fileSystem, after: 0).recovered.entries == entries)
     }
@@ -191,9 +213,11 @@ import Testing
     func reservesAhead() throws {
         let log = try makeLog(fileSystem)
         #expect(!log.isNextSegmentReserved)
+
         try log.reserveNextSegment()
         #expect(log.reservedBytes >= 7000)
         #expect(log.isNextSegmentReserved)
+
         let preallocations = fileSystem.operationCount(of: .preallocate)
         try log.append([testEntry(1, payload: Bytes([UInt8](repeating: 1, count: 3000)))])
         try log.append([testEntry(2, payload: Bytes([UInt8](repeating: 1, count: 3000)))])

@@ -7,6 +7,7 @@ import Testing
 
 @testable import martlet_bench
 
+/// Tests the histogram of latencies.
 struct HistogramTests {
     /// Compares percentiles with the sorted values. A percentile must never be too low, and may be at most 1.6 % too
     /// high.
@@ -21,60 +22,78 @@ struct HistogramTests {
             histogram.add(value)
         }
         values.sort()
+
         #expect(histogram.count == UInt64(values.count))
-        #expect(histogram.minimum == values.first && histogram.maximum == values.last)
+        #expect(histogram.minimum == values.first)
+        #expect(histogram.maximum == values.last)
+
         for fraction in [0.0, 0.001, 0.5, 0.9, 0.99, 0.999, 1.0] {
             let rank = max(1, Int((fraction * Double(values.count)).rounded(.up)))
             let truth = values[rank - 1]
             let found = histogram.percentile(fraction)
-            #expect(found >= truth && Double(found) <= Double(truth) * 1.016 + 1)
+            #expect(found >= truth)
+            #expect(Double(found) <= Double(truth) * 1.016 + 1)
         }
     }
 
     @Test func mergeEqualsAddingAll() {
         var generator = PRNG(seed: 7)
-        var (whole, left, right) = (Histogram(), Histogram(), Histogram())
+        var whole = Histogram()
+        var left = Histogram()
+        var right = Histogram()
         for index in 0..<1000 {
             let value = UInt64(generator.next(in: 1..<1_000_000_000))
             whole.add(value)
             if index % 3 == 0 { left.add(value) } else { right.add(value) }
         }
+
         var merged = Histogram()
         merged.merge(left)
         merged.merge(Histogram())
         merged.merge(right)
-        #expect(merged.count == whole.count && merged.sum == whole.sum)
-        #expect(merged.minimum == whole.minimum && merged.maximum == whole.maximum)
+
+        #expect(merged.count == whole.count)
+        #expect(merged.sum == whole.sum)
+        #expect(merged.minimum == whole.minimum)
+        #expect(merged.maximum == whole.maximum)
         for fraction in [0.1, 0.5, 0.99] { #expect(merged.percentile(fraction) == whole.percentile(fraction)) }
     }
 
     @Test func extremes() {
         var histogram = Histogram()
-        #expect(histogram.percentile(0.5) == 0 && histogram.mean == 0)
+        #expect(histogram.percentile(0.5) == 0)
+        #expect(histogram.mean == 0)
+
         histogram.add(0)
         histogram.add(.max)
-        #expect(histogram.percentile(0.5) == 0 && histogram.percentile(1) == .max)
+        #expect(histogram.percentile(0.5) == 0)
+        #expect(histogram.percentile(1) == .max)
         #expect(histogram.counts(between: [1]) == [1, 1])
     }
 
     @Test func countsPartitionAllValues() {
         var histogram = Histogram()
         for value in 0..<1000 as Range<UInt64> { histogram.add(value) }
+
         let counts = histogram.counts(between: [100, 500])
         #expect(counts.reduce(0, +) == 1000)
         #expect(counts[0] == 100)
     }
 }
 
+/// Tests the keys and values that the load generator draws.
 struct WorkloadTests {
     @Test(arguments: [(1, 1), (36, 1), (37, 2), (100_000, 8), (60, 40)])
     func keysAreDistinctOrderedAndOfOneSize(count: Int, digits: Int) throws {
         var space = try #require(KeySpace(count: count, digits: digits, isSequential: true, seed: 1))
         let numbers = (0..<min(count, 5000)).map { _ in space.next() }
         #expect(numbers == Array(0..<min(count, 5000)))
+
         let keys = numbers.map { space.key($0) }
-        #expect(keys.allSatisfy { $0.count == KeySpace.prefix.count + digits && $0.starts(with: KeySpace.prefix) })
+        #expect(Set(keys.map(\.count)) == [KeySpace.prefix.count + digits])
+        #expect(keys.allSatisfy { $0.starts(with: KeySpace.prefix) })
         for (left, right) in zip(keys, keys.dropFirst()) { #expect(Bytes(left) < Bytes(right)) }
+
         if count <= 5000 { #expect(space.next() == 0) }
     }
 
@@ -86,9 +105,11 @@ struct WorkloadTests {
     @Test func randomKeysRepeatWithTheirSeedAndStayInside() throws {
         var first = try #require(KeySpace(count: 100, digits: 8, isSequential: false, seed: 5))
         var second = try #require(KeySpace(count: 100, digits: 8, isSequential: false, seed: 5))
+
         let numbers = (0..<2000).map { _ in first.next() }
         #expect(numbers == (0..<2000).map { _ in second.next() })
-        #expect(Set(numbers).count == 100 && numbers.allSatisfy { (0..<100).contains($0) })
+        #expect(Set(numbers).count == 100)
+        #expect(numbers.allSatisfy { (0..<100).contains($0) })
     }
 
     @Test func valuesHaveTheirSizeAndDiffer() {
@@ -106,28 +127,40 @@ struct RequestBytesTests {
 
     @Test func put() throws {
         let put = try Etcdserverpb_PutRequest(serializedBytes: RequestBytes.put(key: key, value: value, lease: 9))
-        #expect(put.key == Data(key) && put.value == Data(value) && put.lease == 9)
+        #expect(put.key == Data(key))
+        #expect(put.value == Data(value))
+        #expect(put.lease == 9)
     }
 
     @Test func range() throws {
         let bytes = RequestBytes.range(
             key: key, end: [1], limit: 500, revision: 77, isSerializable: true, isCountOnly: true)
         let range = try Etcdserverpb_RangeRequest(serializedBytes: bytes)
-        #expect(range.key == Data(key) && range.rangeEnd == Data([1]) && range.limit == 500)
-        #expect(range.revision == 77 && range.serializable && range.countOnly)
+
+        #expect(range.key == Data(key))
+        #expect(range.rangeEnd == Data([1]))
+        #expect(range.limit == 500)
+        #expect(range.revision == 77)
+        #expect(range.serializable)
+        #expect(range.countOnly)
     }
 
     @Test(arguments: [0, 1, 5_000_000_000] as [Int64])
     func optimisticPut(expected: Int64) throws {
         let bytes = RequestBytes.optimisticPut(key: key, value: value, expected: expected)
         let txn = try Etcdserverpb_TxnRequest(serializedBytes: bytes)
-        #expect(txn.compare.count == 1 && txn.compare[0].target == .mod && txn.compare[0].result == .equal)
+
+        try #require(txn.compare.count == 1)
+        #expect(txn.compare[0].target == .mod)
+        #expect(txn.compare[0].result == .equal)
         #expect(txn.compare[0].key == Data(key))
         guard case .modRevision(expected)? = txn.compare[0].targetUnion else {
             Issue.record("the compare has no mod revision")
             return
         }
-        #expect(txn.success.count == 1 && txn.success[0].requestPut.value == Data(value))
+
+        try #require(txn.success.count == 1)
+        #expect(txn.success[0].requestPut.value == Data(value))
         #expect(txn.failure.count == (expected == 0 ? 0 : 1))
         if expected != 0 { #expect(txn.failure[0].requestRange.key == Data(key)) }
     }
@@ -143,11 +176,17 @@ struct RequestBytesTests {
         let bytes = RequestBytes.watch(
             key: key, end: [2], startRevision: 5, withPrevious: true, progressNotify: true, watchID: 3)
         let create = try Etcdserverpb_WatchRequest(serializedBytes: bytes).createRequest
-        #expect(create.key == Data(key) && create.rangeEnd == Data([2]) && create.startRevision == 5)
-        #expect(create.prevKv && create.progressNotify && create.watchID == 3)
+
+        #expect(create.key == Data(key))
+        #expect(create.rangeEnd == Data([2]))
+        #expect(create.startRevision == 5)
+        #expect(create.prevKv)
+        #expect(create.progressNotify)
+        #expect(create.watchID == 3)
     }
 }
 
+/// Tests how the memory of a process is read from /proc.
 struct ProcessUsageTests {
     @Test func kilobytes() {
         let text = "VmHWM:\t  20 kB\nVmRSS:\t   123 kB\nRssAnon:\t  9 kB\n"
@@ -157,7 +196,8 @@ struct ProcessUsageTests {
 
     @Test func ownProcess() throws {
         let usage = try #require(ProcessUsage(pid: getpid()))
-        #expect(usage.residentBytes > 0 && usage.anonymousBytes > 0)
+        #expect(usage.residentBytes > 0)
+        #expect(usage.anonymousBytes > 0)
         #expect(usage.residentPeakBytes >= usage.residentBytes / 2)
         #expect(ProcessUsage(pids: [getpid(), -1]) == nil)
     }

@@ -25,6 +25,7 @@ extension ConformanceUnitTests {
             func resolve(_ yaml: String, _ field: String) throws -> Value {
                 try scope.resolve(try Value(yaml: yaml, file: "test"), field: field, method: "KV/Put")
             }
+
             #expect(try resolve("a", "key") == .bytes(Array("p/a".utf8)))
             #expect(try resolve("a", "value") == .bytes(Array("a".utf8)))
             #expect(try resolve("17", "value") == .bytes(Array("17".utf8)))
@@ -57,6 +58,7 @@ extension ConformanceUnitTests {
             let matcher = Matcher(scope: scope, method: "")
             let wrong = try matcher.mismatch(
                 try Value(yaml: expected, file: "expected"), try Value(yaml: actual, file: "actual"))
+
             #expect((wrong == nil) == holds, "\(wrong ?? "")")
         }
 
@@ -84,6 +86,7 @@ extension ConformanceUnitTests {
                     \(line)
                     \(hasSteps ? "" : "steps: []")
                 """
+
             #expect(throws: SuiteError.self) { try CaseFile.parse(text, file: "test") }
         }
 
@@ -106,6 +109,7 @@ extension ConformanceUnitTests {
             let cases = try Suite.load(directory: ConformanceUnitTests.casesDirectory)
             #expect(cases.count >= 300)
             #expect(Set(cases.map(\.area)) == Set(Suite.areas), "an area without cases")
+
             for item in cases {
                 #expect(item.doc.contains("["), "\(item.id) names no source")
                 #expect(item.until.map { item.level <= $0 } ?? true, "\(item.id) ends before it begins")

@@ -1,4 +1,5 @@
 import Foundation
+import MartletRepository
 import Testing
 
 @testable import MartletConformance
@@ -10,6 +11,7 @@ extension ConformanceUnitTests {
             let outcomes: [Outcome] = [
                 .passed, .failed("a < b & \"c\" | d"), .deviates("bad", reason: "meant"), .skipped("needs more"),
             ]
+
             for (index, outcome) in outcomes.enumerated() {
                 report.results.append(
                     CaseResult(
@@ -24,9 +26,11 @@ extension ConformanceUnitTests {
         func roundTrip() throws {
             let before = makeReport()
             let after = try RunReport(json: before.text(.json))
+
             #expect(after.results.map(\.outcome) == before.results.map(\.outcome))
             #expect(after.results.map(\.id) == before.results.map(\.id))
-            #expect(after.version == "3.5.1" && after.level == .v35)
+            #expect(after.version == "3.5.1")
+            #expect(after.level == .v35)
             #expect(!after.isSuccess)
         }
 
@@ -34,6 +38,7 @@ extension ConformanceUnitTests {
         func success() {
             var report = makeReport()
             #expect(!report.isSuccess)
+
             report.results.remove(at: 1)
             #expect(report.isSuccess)
         }
@@ -48,6 +53,7 @@ extension ConformanceUnitTests {
         @Test("the matrix shows every case and every reason")
         func matrix() {
             let text = Matrix([(name: "one", report: makeReport()), (name: "two", report: makeReport())]).markdown
+
             #expect(text.contains("| one | `kv/case-2` | meant |"))
             #expect(text.contains("| case-0: does <this> [source] | 3.4 | pass | pass |"))
             #expect(text.contains("| case-1: does <this> [source] | 3.4 | FAIL | FAIL |"))
@@ -63,6 +69,7 @@ extension ConformanceUnitTests {
                   - {case: kv/y, reason: "From 0.7.0", failure: "answer.count: expected"}
                 """
             let known = try Deviations(yaml: text, file: "f", server: "a")
+
             #expect(known.reason("kv/x", failure: "step 2: expected 1, got 2") == "It is so")
             #expect(known.reason("kv/x", failure: "UNAVAILABLE") == nil)
             #expect(known.reason("http/g-1", failure: "whatever") == "Not offered")
@@ -73,9 +80,10 @@ extension ConformanceUnitTests {
 
         @Test("the known deviations name cases that exist")
         func deviations() throws {
-            let file = ConformanceUnitTests.casesDirectory + "/../deviations.yaml"
+            let file = Repository.path("conformance/deviations.yaml")
             let root = try Value(yaml: try String(contentsOfFile: file, encoding: .utf8), file: file)
             let ids = Set(try Suite.load(directory: ConformanceUnitTests.casesDirectory).map(\.id))
+
             // One list names tests of etcd, which are not in this repository.
             for server in root.fields ?? [] where server.name != "martlet-in-etcd-tests" {
                 for entry in server.value.list ?? [] {

@@ -17,6 +17,7 @@ typealias Operation = MartletHistories.Operation
     func unsound(_ falsification: Falsification) {
         let history = Falsification.soundHistory()
         falsification.apply(history)
+
         let violations = HistoryCheck.violations(history, last: falsification.last)
         #expect(violations.contains { $0.contains(falsification.finding) }, "\(violations)")
     }
@@ -81,6 +82,7 @@ struct Falsification: Sendable, CustomTestStringConvertible {
         history.watched(2, [Change(key: "k", value: "a")], [ChangedRows(row: a)], by: "w")
         history.watched(3, changed, [ChangedRows(row: b, previous: a), ChangedRows(row: c)], by: "w")
         history.watched(4, [Change(key: "k", value: nil)], [ChangedRows(previous: b)], by: "w")
+
         history.note(call(10, 20, .put([Change(key: "k", value: "a")]), .written(2)))
         history.note(call(15, 40, .put(changed), .unknown("timed out")))
         history.note(call(50, 60, .delete("k"), .written(4)))
@@ -89,10 +91,12 @@ struct Falsification: Sendable, CustomTestStringConvertible {
         history.watched(5, leased + [Change(key: "z3", value: "briefly", lease: 7)], by: "w", at: 2 * second)
         history.watched(6, [Change(key: "z3", value: "for ever")], by: "w", at: 2 * second)
         history.watched(7, leased.map { Change(key: $0.key, value: nil) }, by: "w", at: 11 * second)
+
         history.note(
             call(
                 second, 2 * second, .put(leased + [Change(key: "z3", value: "briefly", lease: 7)]), .written(5)))
         history.note(call(2 * second, 3 * second, .put([Change(key: "z3", value: "for ever")]), .written(6)))
+
         history.note(lease(7, 0, 1, .asked))
         history.note(lease(7, second, second + 1, .alive(seconds: 5)))
         history.note(lease(7, 6 * second - 1, 6 * second, .alive(seconds: 5)))
@@ -119,11 +123,13 @@ struct Falsification: Sendable, CustomTestStringConvertible {
     private static func compactions(_ history: History) {
         history.note(call(20 * second, 21 * second, .compact(3), .compacted(8)))
         history.note(call(20 * second, 21 * second, .compact(2), .tooOld))
+
         history.note(call(20 * second, 21 * second, past("k", 2), .tooOld))
         history.note(call(20 * second, 21 * second, past("k", 2), .read(8, [a])))
         history.note(call(22 * second, 23 * second, past("k", 3), .read(8, [b])))
         history.note(call(22 * second, 23 * second, past("k", 2, isSerializable: true), .read(8, [a])))
         history.note(call(22 * second, 23 * second, past("k", 9, isSerializable: true), .refused("future")))
+
         history.note(start(2, floor: 3, .compacted(3)))
         history.note(start(3, floor: 3, .events(first: 3)))
         history.note(start(2, .events(first: 2)))
@@ -334,6 +340,7 @@ struct Falsification: Sendable, CustomTestStringConvertible {
         let steps = try cursor.take(answer([event("a", 5), event("b", 5), event("a", 6)], header: 9))
         #expect(steps.map(\.revision) == [5, 6])
         #expect(steps.map { $0.changes.map(\.key) } == [["a", "b"], ["a"]])
+
         #expect(try cursor.take(answer([], header: 6)) == [])
         #expect(cursor.next == 7)
     }

@@ -35,8 +35,10 @@ extension ResourceCodecTests {
             let layout = KeyLayout(prefix: "registry")
             let namespace = resource.isNamespaced ? "n" : nil
             #expect(try layout.key(resource, namespace: namespace, name: "x") == key)
+
             let split = try #require(layout.split(key, resource))
-            #expect(split.name == "x" && split.namespace == namespace)
+            #expect(split.name == "x")
+            #expect(split.namespace == namespace)
         }
 
         @Test("prefixes of any form", arguments: ["/registry", "registry", "registry/", "//registry//"])
@@ -45,11 +47,13 @@ extension ResourceCodecTests {
         @Test("kinds are unique and found by every name")
         func kinds() {
             #expect(Set(KubernetesKinds.all.map(\.resource.fullName)).count == KubernetesKinds.all.count)
+
             for (word, name) in [
                 ("deploy", "deployments"), ("Deployment", "deployments"), ("deployments.apps", "deployments"),
                 ("svc", "services"), ("crd", "customresourcedefinitions"), ("po", "pods"),
                 ("netpol", "networkpolicies"),
             ] { #expect(KubernetesKinds.kind(named: word)?.resource.name == name) }
+
             #expect(KubernetesKinds.kind(named: "widget") == nil)
             #expect(KubernetesKinds.kind(path: "minions")?.kind == "Node")
         }
@@ -62,11 +66,13 @@ extension ResourceCodecTests {
                 precondition(bytes.count < 128)
                 return [number << 3 | 2, UInt8(bytes.count)] + bytes
             }
+
             var metadata = field(1, Array(name.utf8)) + field(3, Array(namespace.utf8)) + field(5, Array("uid-1".utf8))
             metadata += [7 << 3, 3] + field(8, [1 << 3, 0x80, 0x9c, 0xc7, 0xca, 0x06])
             for (key, value) in labels.sorted(by: { $0.key < $1.key }) {
                 metadata += field(11, field(1, Array(key.utf8)) + field(2, Array(value.utf8)))
             }
+
             let type = field(1, Array("v1".utf8)) + field(2, Array(kind.utf8))
             return ObjectHeader.protobufMagic + field(1, type)
                 + field(2, field(1, metadata) + field(2, Array("spec".utf8))) + field(3, []) + field(4, [])
@@ -76,18 +82,28 @@ extension ResourceCodecTests {
         func headers() throws {
             let bytes = Self.protobuf(kind: "Pod", name: "web-0", namespace: "shop", labels: ["app": "web"])
             let header = try #require(ObjectHeader(bytes))
-            #expect(header.encoding == .protobuf && header.apiVersion == "v1" && header.kind == "Pod")
-            #expect(header.name == "web-0" && header.namespace == "shop" && header.uid == "uid-1")
-            #expect(header.generation == 3 && header.labels == ["app": "web"])
+            #expect(header.encoding == .protobuf)
+            #expect(header.apiVersion == "v1")
+            #expect(header.kind == "Pod")
+            #expect(header.name == "web-0")
+            #expect(header.namespace == "shop")
+            #expect(header.uid == "uid-1")
+            #expect(header.generation == 3)
+            #expect(header.labels == ["app": "web"])
             #expect(header.creationSeconds == 1_766_968_832)
+
+            // No truncated object may cause a trap.
             for length in 4..<bytes.count { _ = ObjectHeader(Array(bytes.prefix(length))) }
 
             let json = """
                 {"apiVersion":"v1","kind":"Pod","metadata":{"name":"a","creationTimestamp":"2026-03-01T00:00:01Z"}}
                 """
             let other = try #require(ObjectHeader(Array(json.utf8)))
-            #expect(other.encoding == .json && other.creationSeconds == 1_772_323_201)
-            #expect(ObjectHeader(Array("hello".utf8)) == nil && ObjectHeader([]) == nil)
+            #expect(other.encoding == .json)
+            #expect(other.creationSeconds == 1_772_323_201)
+
+            #expect(ObjectHeader(Array("hello".utf8)) == nil)
+            #expect(ObjectHeader([]) == nil)
             #expect(ObjectHeader(Array("[]".utf8)) == nil)
         }
 

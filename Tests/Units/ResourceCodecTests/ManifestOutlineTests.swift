@@ -2,6 +2,7 @@ import Testing
 
 @testable import RemoteStore
 
+/// Tests the outline that is stored in place of a copy of the last applied manifest.
 struct ManifestOutlineTests {
     private struct Generator {
         var state: UInt64
@@ -21,6 +22,7 @@ struct ManifestOutlineTests {
             for key in ["a", "b"] where below(4) > 0 {
                 members[key] = depth > 0 && below(3) > 0 ? mapping(depth: depth - 1) : leaf()
             }
+
             if depth > 0, below(2) == 0 {
                 var elements: [JSONValue] = []
                 for name in ["x", String(repeating: "y", count: 40)] where below(3) > 0 {
@@ -36,13 +38,17 @@ struct ManifestOutlineTests {
     func sameMerge() throws {
         var random = Generator(state: 1)
         for _ in 0..<300 {
-            let (last, wanted) = (random.mapping(depth: 2), random.mapping(depth: 2))
+            let last = random.mapping(depth: 2)
+            let wanted = random.mapping(depth: 2)
             let live = (random.below(2) == 0 ? last : random.mapping(depth: 2)).withoutNulls
             let outline = try JSONValue(parsing: ManifestOutline.bytes(of: last, bytesMax: .max))
             let restored = try #require(ManifestOutline.restore(outline, from: [live, wanted]))
+
             let exact = ThreeWayMerge(last: last, wanted: wanted, live: live, mergesLists: true)
             let outlined = ThreeWayMerge(last: restored.value, wanted: wanted, live: live, mergesLists: true)
-            #expect(outlined.result == exact.result && restored.isComplete)
+
+            #expect(outlined.result == exact.result)
+            #expect(restored.isComplete)
             #expect(outlined.conflicts.map(\.field) == exact.conflicts.map(\.field))
         }
     }

@@ -50,11 +50,13 @@ extension ResourceCodecTests {
                 let value = Self.value(&random, depth: 0)
                 #expect(try JSONValue(parsing: value.bytes) == value)
                 #expect(try JSONValue(parsing: Array(value.prettyPrinted.utf8)) == value)
+
                 // The reader skips an empty document.
                 if value == .null { continue }
                 let yaml = YAMLWriter.text(of: value)
                 let read = try? YAMLDocument.single(yaml).value
                 #expect(read == value, "seed \(seed):\n\(yaml)")
+
                 // The YAML reader also reads JSON.
                 if let json = try? YAMLDocument.single(value.prettyPrinted).value { #expect(json == value) }
             }
@@ -86,7 +88,9 @@ extension ResourceCodecTests {
                   lines
                 l: *anchor
                 """.replacing("l: *anchor", with: "l: &x {m: 1}\nq: *x\no: {<<: *x, p: 2}")
+
             let value = try YAMLDocument.single(text).value
+
             #expect(
                 value == [
                     "a": true, "b": 420, "c": "22:22", "d": "2001-12-14", "e": "1", "f": 1000.0, "g": nil, "h": 31,
@@ -104,6 +108,7 @@ extension ResourceCodecTests {
                 ],
                 "kind": "Service",
             ]
+
             #expect(
                 YAMLWriter.text(of: value) == """
                     kind: Service
@@ -131,7 +136,8 @@ extension ResourceCodecTests {
             ])
         func badJSON(_ text: String, line: Int) {
             let error = #expect(throws: ObjectStoreError.self) { try JSONValue(parsing: Array(text.utf8)) }
-            #expect(error?.code == .invalid && error?.message.hasPrefix("line \(line), column ") == true)
+            #expect(error?.code == .invalid)
+            #expect(error?.message.hasPrefix("line \(line), column ") == true)
         }
 
         @Test(
@@ -151,6 +157,7 @@ extension ResourceCodecTests {
         func positions() throws {
             let text = "# c\n---\na: 1\n---\nkind: X\nspec:\n  ports:\n  - name: a\n  - name: b\n    port: 1\n---\n"
             let documents = try YAMLDocument.documents(in: text)
+
             #expect(documents.count == 2)
             #expect(documents[1].position(of: "spec.ports[1].port").line == 10)
             #expect(documents[1].position(of: "spec.ports[1].name").line == 9)
@@ -165,6 +172,7 @@ extension ResourceCodecTests {
                 let previous = Array(repeating: "*a\(level - 1)", count: 10).joined(separator: ",")
                 text += "a\(level): &a\(level) [\(previous)]\n"
             }
+
             let error = #expect(throws: YAMLDocument.Failure.self) { try YAMLDocument.documents(in: text) }
             #expect(error?.message == "the document has too many fields")
         }
@@ -177,6 +185,7 @@ extension ResourceCodecTests {
                 let bytes = (0..<Int.random(in: 0..<60, using: &random)).map { _ in
                     alphabet.randomElement(using: &random) ?? 0
                 }
+
                 _ = try? JSONValue(parsing: bytes)
                 _ = try? YAMLDocument.documents(in: String(decoding: bytes, as: UTF8.self))
                 _ = ObjectHeader(bytes)

@@ -2,6 +2,7 @@ import Testing
 
 @testable import RemoteStore
 
+/// Tests how a manifest is merged into a stored object.
 struct ThreeWayMergeTests {
     private func json(_ text: String) throws -> JSONValue { try JSONValue(parsing: text.utf8) }
 
@@ -51,10 +52,12 @@ struct ThreeWayMergeTests {
             last: try json(last), wanted: try json(wanted), live: try json(live), mergesLists: true)
         #expect(merge.result == (try json(result)))
         #expect(merge.conflicts == [])
+
         // Applying the same manifest again changes nothing.
         let again = ThreeWayMerge(
             last: try json(wanted), wanted: try json(wanted), live: merge.result, mergesLists: true)
-        #expect(again.result == merge.result && again.conflicts == [])
+        #expect(again.result == merge.result)
+        #expect(again.conflicts == [])
     }
 
     /// Each conflict names the given field.
@@ -86,6 +89,7 @@ struct ThreeWayMergeTests {
         let merge = ThreeWayMerge(
             last: nil, wanted: try json("{\"a\":1,\"b\":{\"c\":1},\"n\":null}"),
             live: try json("{\"a\":2,\"b\":{\"c\":1,\"d\":1},\"n\":1}"), mergesLists: true)
+
         #expect(merge.conflicts.map(\.field) == ["a", "n"])
         #expect(merge.result == (try json("{\"a\":1,\"b\":{\"c\":1,\"d\":1}}")))
     }

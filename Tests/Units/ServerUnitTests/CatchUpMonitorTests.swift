@@ -3,6 +3,7 @@ import Testing
 
 @testable import MartletServer
 
+/// Tests when a follower counts as catching up.
 struct CatchUpMonitorTests {
     /// Returns the verdict after a minute in which the commit index has grown from 1000 by one each second.
     private func isCatchingUp(matchAtSecond match: (UInt64) -> UInt64) -> Bool {
@@ -12,6 +13,7 @@ struct CatchUpMonitorTests {
             monitor.note(
                 [follower: LogIndex(match(second))], commit: LogIndex(1000 + second), now: second * 1_000_000_000)
         }
+
         return monitor.isCatchingUp(follower, now: 60_000_000_000)
     }
 

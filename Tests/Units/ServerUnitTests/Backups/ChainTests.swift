@@ -19,7 +19,9 @@ extension ServerUnitTests {
         }
 
         private func chosen(_ target: BackupTarget, _ names: [BackupName]) -> String {
-            do { return "\(try target.chain(among: BackupChain.group(names)).id?.number ?? 0)" } catch {
+            do {
+                return "\(try target.chain(among: BackupChain.group(names)).id?.number ?? 0)"
+            } catch {
                 return "\(error)"
             }
         }
@@ -28,6 +30,7 @@ extension ServerUnitTests {
             #expect(BackupName("martlet-8e9e05c52164694d-20260131T120000Z.snapshot")?.end.seconds == 1_769_860_800)
             #expect(BackupName("20260131T120000.123Z.snapshot")?.end.seconds == 1_769_860_800)
             #expect(BackupName(file(3, 9).text) == file(3, 9))
+
             for text in [
                 "martlet-1-20260231T120000Z.snapshot", file(3, 9).text + ".part", "my-1-20260131T120000Z.snapshot",
             ] {
@@ -41,6 +44,7 @@ extension ServerUnitTests {
             ] {
                 #expect(UTCTime.parse(text, now: 1_769_865_000) == 1_769_860_800)
             }
+
             for text in ["2026-01-31T12:00:00", "2026-02-30T12:00:00Z", "10m", "-10m ago", "ago", ""] {
                 #expect(UTCTime.parse(text, now: 0) == nil)
             }
@@ -52,8 +56,10 @@ extension ServerUnitTests {
                 let choice = try BackupChoice(.newest, among: BackupChain.group(sound + [later]))
                 #expect(choice.chain.id?.number == 1)
                 let warnings = try choice.warnings(ancestors: []).map { "\($0)" }
-                #expect(warnings.count == 1 && warnings[0].contains("has no snapshot"), "\(warnings)")
+                try #require(warnings.count == 1, "\(warnings)")
+                #expect(warnings[0].contains("has no snapshot"), "\(warnings)")
             }
+
             let earlier = [file(2, 5), file(10, chain: 2)]
             #expect(try BackupChoice(.newest, among: BackupChain.group(earlier)).warnings(ancestors: []).isEmpty)
         }
@@ -62,21 +68,24 @@ extension ServerUnitTests {
             let names = [file(10), file(11, 20), file(30, chain: 2), file(31, 40, chain: 2)]
             let targets: [BackupTarget] = [.newest, .revision(20), .revision(30), .time(20), .time(35), .time(99)]
             #expect(targets.map { chosen($0, names) } == ["2", "1", "2", "1", "2", "2"])
+
             for target in [BackupTarget.revision(25), .time(25)] {
                 #expect(chosen(target, names).contains("--to-revision 20"))
             }
             #expect(chosen(.revision(41), names).contains("--to-revision 40"))
             #expect(chosen(.time(9), names).contains("the oldest moment is revision 10"))
+
             let fork = names + [file(33, chain: 3, history: 8), file(34, 36, chain: 3, history: 8)]
             for target in [BackupTarget.revision(35), .time(34)] { #expect(chosen(target, fork).contains("--chain")) }
         }
 
         @Test func missingFirstSnapshotIsNamed() {
             let whole = [file(10), file(11, 15), file(16, 22), file(20), file(23, 31)]
-            // Retention leaves the piece around the oldest snapshot, and a new chain may begin with a piece.
+            // Retention leaves the incremental file around the oldest snapshot, and a new chain may begin with one.
             for names in [whole, Array(whole[2...]), [file(19, 19), file(20)]] {
                 #expect(BackupChain.group(names)[0].missingStart == nil)
             }
+
             let cut = Array(whole[1...])
             for target in [BackupTarget.revision(12), .revision(17), .time(17)] {
                 let text = chosen(target, cut)
@@ -84,10 +93,12 @@ extension ServerUnitTests {
                 #expect(text.contains("the oldest moment is revision 20"))
             }
             #expect(chosen(.revision(20), cut) == "1")
+
             let earlier = [file(2, chain: 0), file(3, 5, chain: 0)]
             for target in [BackupTarget.revision(17), .time(17)] {
                 let text = chosen(target, earlier + cut)
-                #expect(text.contains("snapshot before") && text.contains("--to-revision 5"), "\(text)")
+                #expect(text.contains("snapshot before"), "\(text)")
+                #expect(text.contains("--to-revision 5"), "\(text)")
             }
         }
 
@@ -100,13 +111,15 @@ extension ServerUnitTests {
                 entries: [Entry(term: Term(3), index: LogIndex(7))], seconds: 9, revision: 4, stateHash: 7, isLate: true
             )
             let piece = IncrementalFile(chain: ChainID(number: 1, history: 7), batches: [batch, late])
+
             let bytes = piece.encoded().array
             #expect(try IncrementalFile(decoding: bytes) == piece)
-            for place in bytes.indices {
+
+            for offset in bytes.indices {
                 var changed = bytes
-                changed[place] ^= 1
+                changed[offset] ^= 1
                 #expect(throws: (any Error).self) { try IncrementalFile(decoding: changed) }
-                #expect(throws: (any Error).self) { try IncrementalFile(decoding: Array(bytes[..<place])) }
+                #expect(throws: (any Error).self) { try IncrementalFile(decoding: Array(bytes[..<offset])) }
             }
         }
     }

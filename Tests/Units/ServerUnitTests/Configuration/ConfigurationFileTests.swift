@@ -17,6 +17,7 @@ import Testing
             unlink(path)
         }
         #expect(write(descriptor, bytes, bytes.count) == bytes.count)
+
         let command = try ServerCommand(
             arguments: ["--config-file", path], environment: [:], readFile: ConfigurationFile.read)
         guard case .run(let configuration) = command else { throw ConfigurationError("not a run") }
@@ -27,7 +28,9 @@ import Testing
         do {
             _ = try read(text)
             return "accepted"
-        } catch { return "\(error)" }
+        } catch {
+            return "\(error)"
+        }
     }
 
     @Test("--join and its variable count beside a file", arguments: [false, true])
@@ -37,6 +40,7 @@ import Testing
                 arguments: ["--config-file", "file"] + (isVariable ? [] : ["--join", "mistyped"]),
                 environment: isVariable ? ["ETCD_JOIN": "mistyped"] : [:], readFile: { _ in [("name", "second")] })
         }
+
         #expect(error?.description.contains("not a join token") == true)
     }
 
@@ -70,6 +74,7 @@ import Testing
               allowed-cn: [a, b]
               auto-tls: false
             """)
+
         #expect(configuration.name == "infra")
         #expect(configuration.listenClientURLs.map { "\($0)" } == ["https://127.0.0.1:2379", "https://[::1]:2379"])
         #expect(configuration.preVote == false)
@@ -77,12 +82,18 @@ import Testing
         #expect(configuration.keepaliveIntervalSeconds == 7)
         #expect(configuration.watchProgressNotifySeconds == 5)
         #expect(configuration.logOutputs == [.standardOutput, .file("/var/log/m.log")])
-        #expect(configuration.certificateFile == "/c" && configuration.keyFile == "/k")
-        #expect(configuration.clientCertificateAuth && configuration.trustedCAFile == "/ca")
-        #expect(configuration.peerTLS.certificateFile == "/pc" && configuration.peerTLS.keyFile == "/pk")
+        #expect(configuration.certificateFile == "/c")
+        #expect(configuration.keyFile == "/k")
+        #expect(configuration.clientCertificateAuth)
+        #expect(configuration.trustedCAFile == "/ca")
+        #expect(configuration.peerTLS.certificateFile == "/pc")
+        #expect(configuration.peerTLS.keyFile == "/pk")
         #expect(configuration.peerTLS.allowedCommonNames == ["a", "b"])
+
         let json = try Self.read(#"{"name": "j", "max-request-bytes": 1000, "client-transport-security": null}"#)
-        #expect(json.name == "j" && json.maxRequestBytes == 1000)
+        #expect(json.name == "j")
+        #expect(json.maxRequestBytes == 1000)
+
         #expect(try Self.read("").name == "default")
     }
 
@@ -108,7 +119,8 @@ import Testing
         ])
     func wrong(text: String, reason: String) {
         let refusal = Self.refusal(text)
-        #expect(refusal != "accepted" && refusal.contains(reason), "\(refusal)")
+        #expect(refusal != "accepted", "\(refusal)")
+        #expect(refusal.contains(reason), "\(refusal)")
         #expect(!refusal.contains("\n"), "\(refusal)")
     }
 
@@ -161,8 +173,10 @@ import Testing
                 tls-min-version: 'TLS1.2'
                 tls-max-version: 'TLS1.3'
                 """)
+
         try configuration.validateFirstStart()
-        #expect(configuration.cipherSuites.count == 2 && configuration.logOutputs == [.standardError])
+        #expect(configuration.cipherSuites.count == 2)
+        #expect(configuration.logOutputs == [.standardError])
         #expect(configuration.notes.count == 11, "\(configuration.notes)")
     }
 
@@ -180,18 +194,27 @@ import Testing
             no-such-flag: {a: [b]}
             experimental-enable-v2v3:
             """)
-        #expect(configuration.name == "a" && configuration.reusesPort && configuration.maxTxnOperations == 64)
+
+        #expect(configuration.name == "a")
+        #expect(configuration.reusesPort)
+        #expect(configuration.maxTxnOperations == 64)
         #expect(configuration.clientAllowedCommonNames == ["x"])
+
         let keys = ["socket", "no-such-flag"]
         #expect(configuration.notes.count == keys.count)
         for key in keys { #expect(configuration.notes.contains { $0.hasSuffix("\(key): unrecognized key, ignored") }) }
+
         let former = try Self.read("SocketOpts: x\nsocket-options: {ReusePort: true}")
-        #expect(former.reusesPort && former.notes.count == 1)
+        #expect(former.reusesPort)
+        #expect(former.notes.count == 1)
+
         #expect(Self.refusal("discovery-config: {token: abc}").contains("--discovery-endpoints must be set"))
         let discovery = try Self.read(
             "discovery-config: {token: t, client: {endpoints: [a, b], dial-timeout: 3000000000, auth: {username: u}}}"
         ).discovery
-        #expect(discovery.endpoints == ["a", "b"] && discovery.dialSeconds == 3 && discovery.user == "u")
+        #expect(discovery.endpoints == ["a", "b"])
+        #expect(discovery.dialSeconds == 3)
+        #expect(discovery.user == "u")
     }
 
     @Test("Merge keys, scalars and encodings are read as by etcd")
@@ -207,12 +230,18 @@ import Testing
             grpc-keepalive-timeout: 3e9
             """
         let utf16: [UInt8] = ("\u{FEFF}" + text).utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
+
         for bytes in [Array(text.utf8), utf16] {
             let configuration = try Self.read(bytes: bytes)
-            #expect(configuration.clientCertificateAuth && configuration.trustedCAFile == "/ca")
-            #expect(configuration.certificateFile == "/c" && configuration.peerTLS.certificateFile == "/p")
-            #expect(configuration.name == "no" && configuration.maxTxnOperations == 8 && !configuration.preVote)
-            #expect(configuration.quotaBytes == 8 << 30 && configuration.maxRequestBytes == 2_000_000)
+            #expect(configuration.clientCertificateAuth)
+            #expect(configuration.trustedCAFile == "/ca")
+            #expect(configuration.certificateFile == "/c")
+            #expect(configuration.peerTLS.certificateFile == "/p")
+            #expect(configuration.name == "no")
+            #expect(configuration.maxTxnOperations == 8)
+            #expect(!configuration.preVote)
+            #expect(configuration.quotaBytes == 8 << 30)
+            #expect(configuration.maxRequestBytes == 2_000_000)
             #expect(configuration.keepaliveTimeoutSeconds == 3)
         }
     }
@@ -220,7 +249,8 @@ import Testing
     @Test("A repeated key and a second document are warnings")
     func ignoredParts() throws {
         let configuration = try Self.read("name: a\nname: b\n---\nname: c")
-        #expect(configuration.name == "b" && configuration.notes.count == 2, "\(configuration.notes)")
+        #expect(configuration.name == "b", "\(configuration.notes)")
+        #expect(configuration.notes.count == 2, "\(configuration.notes)")
     }
 
     @Test("The error for a missing file has its name")

@@ -12,8 +12,12 @@ import Testing
             "--enable-v2", "false", "--enable-grpc-gateway", "no", "--socket-reuse-port", "false", "-v", "2",
             "--experimental-initial-corrupt-check", "true", "--pre-vote", "false", "--debug", "--name", "a",
         ])
-        #expect(!configuration.servesJSON && !configuration.reusesPort && !configuration.preVote)
-        #expect(configuration.featureGates[.initialCorruptCheck] && configuration.name == "a")
+
+        #expect(!configuration.servesJSON)
+        #expect(!configuration.reusesPort)
+        #expect(!configuration.preVote)
+        #expect(configuration.featureGates[.initialCorruptCheck])
+        #expect(configuration.name == "a")
     }
 
     @Test(
@@ -34,7 +38,8 @@ import Testing
     func withoutEffect(flag: String) throws {
         let configuration = try FlagTests.parse([flag])
         #expect((configuration.notes + configuration.warnings).contains { $0.contains("has no effect") })
-        #expect(configuration.compactionStepKeys == 512 && configuration.authTokenSeconds == 300)
+        #expect(configuration.compactionStepKeys == 512)
+        #expect(configuration.authTokenSeconds == 300)
     }
 
     @Test("URLs may end in a slash or a comma, and lack a host")
@@ -43,10 +48,13 @@ import Testing
             "--listen-client-urls=http://:1/,unix:///run/a/,", "--advertise-client-urls=http://:1",
             "--initial-advertise-peer-urls=http://:2/", "--initial-cluster=default=http://:2/,",
         ])
+
         try configuration.validateFirstStart()
         #expect(configuration.listenClientURLs.map(\.description) == ["http://:1", "unix:///run/a/"])
         #expect(configuration.advertiseClientURLs.map(\.description) == ["http://0.0.0.0:1"])
-        #expect(configuration.notes.count == 2 && configuration.notes.allSatisfy { $0.contains("without a host") })
+        #expect(configuration.notes.count == 2)
+        #expect(configuration.notes.allSatisfy { $0.contains("without a host") })
+
         #expect(FlagTests.refusal(["--listen-peer-urls=http://a:1/b"]).contains("must not contain a path"))
     }
 
@@ -69,7 +77,11 @@ import Testing
             shown = "\(configuration.notes) \(configuration.startFields) \(configuration.backup.location.s3Endpoint)"
             try configuration.validateFirstStart()
             _ = try TokenKind(configuration.authToken)
-        } catch { shown += "\(error)" }
-        #expect(!shown.isEmpty && !shown.contains("SECRET"), "\(shown)")
+        } catch {
+            shown += "\(error)"
+        }
+
+        #expect(!shown.isEmpty, "\(shown)")
+        #expect(!shown.contains("SECRET"), "\(shown)")
     }
 }

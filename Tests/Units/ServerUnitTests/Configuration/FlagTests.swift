@@ -1,5 +1,6 @@
 import Foundation
 import MartletMemberCore
+import MartletRepository
 import Testing
 
 @testable import MartletServer
@@ -81,13 +82,13 @@ import Testing
 
     @Test("The documents start the server with flags that exist")
     func documented() throws {
-        let root = URL(fileURLWithPath: #filePath).appending(path: "../../../..").standardized
-        var count = 0
-        let pages = try FileManager.default.subpathsOfDirectory(atPath: root.path + "/docs").filter {
+        let pages = try FileManager.default.subpathsOfDirectory(atPath: Repository.path("docs")).filter {
             $0.hasSuffix(".md") && ($0.hasPrefix("getting-started/") || $0.hasPrefix("operating/"))
         }
+
+        var count = 0
         for document in ["README.md"] + pages.map({ "docs/" + $0 }) {
-            let text = try String(contentsOf: root.appending(path: document), encoding: .utf8)
+            let text = try Repository.text(of: document)
             let lines = text.replacing("\\\n", with: " ").split(separator: "\n")
             for command in lines where command.hasPrefix("martlet --") && !command.contains("--version") {
                 for match in command.matches(of: /--([a-z-]+)/) {
@@ -95,18 +96,21 @@ import Testing
                     #expect(FlagTable.flag(String(match.1)) != nil, "\(document): \(match.0)")
                 }
             }
+
             for match in text.matches(of: /ETCD_([A-Z0-9_]+)=/) {
                 count += 1
                 #expect(
                     FlagTable.flag(match.1.lowercased().replacing("_", with: "-")) != nil, "\(document): \(match.0)")
             }
         }
+
         #expect(count > 20)
     }
 
     @Test("Every flag of etcd is known", arguments: current + older)
     func known(name: String) throws {
         if name == "config-file" { return }
+
         let flag = try #require(FlagTable.flag(name))
         switch flag.effect {
         case .set: #expect(!flag.help.isEmpty)
@@ -158,6 +162,7 @@ import Testing
             "--trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt",
             "--watch-progress-notify-interval=5s",
         ])
+
         #expect(configuration.name == "node-1")
         #expect(configuration.effectiveDataDirectory == "/var/lib/etcd")
         #expect(
@@ -181,9 +186,11 @@ import Testing
         #expect(try Self.parse([], environment: ["ETCD_MAX_TXN_OPS": "7"]).maxTxnOperations == 7)
         #expect(try Self.parse([], environment: ["ETCD_MAX_TXN_OPS": ""]).maxTxnOperations == 128)
         #expect(try Self.parse(["--max-txn-ops=9"], environment: ["ETCD_MAX_TXN_OPS": "7"]).maxTxnOperations == 9)
+
         // An invalid variable has no effect if the flag is given.
         #expect(try Self.parse(["--max-txn-ops=9"], environment: ["ETCD_MAX_TXN_OPS": "x"]).maxTxnOperations == 9)
         #expect(try Self.parse(["--max-txn-ops=9", "--max-txn-ops=10"]).maxTxnOperations == 10)
+
         let refusal = Self.refusal([], environment: ["ETCD_MAX_TXN_OPS": "x"])
         #expect(refusal == "invalid value \"x\" for ETCD_MAX_TXN_OPS: must be a whole number from 0 to 1000000")
     }
@@ -200,10 +207,14 @@ import Testing
             guard case .run(let configuration) = command else { throw ConfigurationError("not a run") }
             return (configuration, path)
         }
+
         let environment = ["ETCD_MAX_TXN_OPS": "7", "ETCD_CONFIG_FILE": "/e.yaml"]
         let (byFlag, flagPath) = try parse(["--max-txn-ops=9", "--config-file", "/f.yaml"], environment)
-        #expect(byFlag.name == "of-the-file" && byFlag.maxTxnOperations == 128 && flagPath == "/f.yaml")
+        #expect(byFlag.name == "of-the-file")
+        #expect(byFlag.maxTxnOperations == 128)
+        #expect(flagPath == "/f.yaml")
         #expect(try parse(["--max-txn-ops=9"], environment).1 == "/e.yaml")
+
         // An empty value counts as missing, for the flag and for the variable.
         #expect(try parse(["--config-file="], environment).1 == "/e.yaml")
         #expect(try parse(["--max-txn-ops=9"], ["ETCD_CONFIG_FILE": ""]).0.maxTxnOperations == 9)
@@ -217,6 +228,7 @@ import Testing
         #expect(try Self.parse(["--pre-vote=false"]).preVote == false)
         #expect(try Self.parse(["--pre-vote=F", "--unsafe-no-fsync", "--name", "a"]).unsafeNoFsync)
         #expect(try Self.parse(["--max-wals", "5", "--name", "a"]).name == "a")
+
         #expect(Self.refusal(["--name"]) == "flag needs an argument: -name")
         #expect(Self.refusal(["name"]).hasPrefix("'name' is not a valid flag"))
         #expect(Self.refusal(["--pre-vote", "never"]).hasPrefix("'never' is not a valid flag"))
@@ -225,6 +237,7 @@ import Testing
         #expect(
             Self.refusal(["--max-txn-opps=3"])
                 == "flag provided but not defined: -max-txn-opps (did you mean --max-txn-ops?); see --help")
+
         guard
             case .printVersion = try ServerCommand(arguments: ["--version"], environment: [:], readFile: { _ in [] }),
             case .printHelp(let help) = try ServerCommand(arguments: ["-h"], environment: [:], readFile: { _ in [] })
@@ -287,36 +300,45 @@ import Testing
         let several = ["--name=a", "--initial-advertise-peer-urls=http://10.0.0.1:2380", "--initial-cluster=\(peers)"]
         #expect(try Self.parse(several).initialCluster == peers)
         #expect(Self.refusal(several + ["--name=d"]).contains("couldn't find local name \"d\""))
+
         let secure = ["--listen-peer-urls=https://10.0.0.1:2380"]
         #expect(Self.refusal(secure).contains("an https peer URL needs --peer-cert-file"))
         #expect(try Self.parse(secure + ["--peer-auto-tls"]).peerTLS.isAutomatic)
+
         let names = ["--peer-cert-allowed-cn=a,b", "--peer-cert-allowed-hostname=c"]
         #expect(Self.refusal(names).contains("are mutually exclusive"))
         #expect(try Self.parse([names[0]]).peerTLS.allowedCommonNames == ["a", "b"])
+
         // This is one member with two URLs.
         let twice = "a=http://10.0.0.1:2380,a=http://10.1.0.1:2380"
         _ = try Self.parse([
             "--name=a", "--initial-advertise-peer-urls=http://10.1.0.1:2380,http://10.0.0.1:2380",
             "--initial-cluster=\(twice)",
         ])
+
         let https = ["--listen-client-urls=https://localhost:2379", "--advertise-client-urls=https://localhost:2379"]
         #expect(Self.refusal(https).contains("needs --cert-file and --key-file, or --auto-tls"))
         _ = try Self.parse(https + ["--auto-tls"])
+
         #expect(Self.refusal(["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"]).contains("not be higher"))
         let suites = ["--tls-min-version=TLS1.3", "--cipher-suites=TLS_AES_128_GCM_SHA256"]
         #expect(Self.refusal(suites).contains("cannot be chosen"))
+
         let noSuite = ["--auto-tls", "--tls-max-version=TLS1.2", "--cipher-suites=TLS_AES_128_GCM_SHA256"]
         #expect(Self.refusal(https + noSuite).contains("only suites of TLS 1.3"))
         _ = try Self.parse(noSuite)
         _ = try Self.parse(https + noSuite.dropLast())
+
         let mode = ["--auto-compaction-mode=revision", "--auto-compaction-retention=1h"]
         #expect(Self.refusal(mode).contains("a number of revisions"))
+
         for (json, reason) in [
             ("{", "improperly formatted log rotation"), (#"{"maxsize":true}"#, "invalid log rotation"),
         ] {
             let rotation = ["--enable-log-rotation", "--log-outputs=/log", "--log-rotation-config-json=\(json)"]
             #expect(Self.refusal(rotation).contains(reason))
         }
+
         #expect(try Self.parse(["--quota-backend-bytes=0"]).quotaBytes == 2 << 30)
         #expect(try Self.parse(["--quota-backend-bytes=-1"]).quotaBytes == -1)
         #expect(try Self.parse(["--name=n"]).effectiveDataDirectory == "n.martlet")
@@ -326,6 +348,7 @@ import Testing
     @Test("Unusual values that etcd accepts are accepted")
     func accepted() throws {
         #expect(try Self.parse(["--max-txn-ops=0"]).maxTxnOperations == 0)
+
         let retention = try Self.parse(["--auto-compaction-retention="]).autoCompactionRetention
         #expect(try AutoCompaction(mode: .periodic, retention: retention).policy == .off)
         #expect(try AutoCompaction(mode: .revision, retention: "").policy == .off)
@@ -334,17 +357,25 @@ import Testing
         #expect(try AutoCompaction(mode: .periodic, retention: "2").policy == .periodic(seconds: 7200))
         #expect(try AutoCompaction(mode: .periodic, retention: "90m").policy == .periodic(seconds: 5400))
         #expect(try AutoCompaction(mode: .revision, retention: "90").policy == .revisions(90))
+
         let short = try Self.parse(["--watch-progress-notify-interval=99ms"])
         #expect(short.watchProgressNotifySeconds == 0.1)
         #expect(short.notes == ["--watch-progress-notify-interval is taken as 100ms, the shortest"])
+
         let none = try Self.parse(["--watch-progress-notify-interval=0s"])
-        #expect(none.watchProgressNotifySeconds == 600 && none.notes.isEmpty)
+        #expect(none.watchProgressNotifySeconds == 600)
+        #expect(none.notes.isEmpty)
+
         #expect(try Self.parse(["--log-level=WARN", "--log-outputs=systemd/journal"]).logOutputs == [.journal])
+
         let large = try Self.parse(["--max-request-bytes=100000000"])
-        #expect(large.maxRequestBytes == 64 << 20 && large.notes.count == 1)
+        #expect(large.maxRequestBytes == 64 << 20)
+        #expect(large.notes.count == 1)
+
         #expect(try Self.parse(["--max-concurrent-streams=100000"]).maxConcurrentStreams == 100_000)
         #expect(try Self.parse([]).maxConcurrentStreams == nil)
         #expect(Self.refusal(["--listen-metrics-urls=https://localhost:2381", "--auto-tls"]) == "accepted")
+
         // Bootstrap flags are validated only at a member's first start.
         #expect(try Self.parse(["--initial-cluster=nonsense"]).initialCluster == "nonsense")
     }
@@ -353,16 +384,23 @@ import Testing
     func featureGates() throws {
         let defaults = try Self.parse([]).featureGates
         #expect(FeatureGate.allCases.filter { defaults[$0] } == [.fastLeaseKeepAlive, .sharedTransactionBuffer])
+
         let gates = try Self.parse(["--feature-gates=CompactHashCheck=false,AllAlpha=true,AllBeta=false"]).featureGates
-        #expect(gates[.setMemberLocalAddress] && !gates[.compactHashCheck] && !gates[.fastLeaseKeepAlive])
+        #expect(gates[.setMemberLocalAddress])
+        #expect(!gates[.compactHashCheck])
+        #expect(!gates[.fastLeaseKeepAlive])
+
         #expect(try Self.parse(["--experimental-compact-hash-check-enabled"]).featureGates[.compactHashCheck])
     }
 
     @Test("An old flag name works with a warning, and the current name takes precedence")
     func oldNames() throws {
         let old = try Self.parse(["--experimental-watch-progress-notify-interval=5s", "--peer-ca-file=/ca"])
-        #expect(old.watchProgressNotifySeconds == 5 && old.peerTLS.trustedCAFile == "/ca")
-        #expect(old.notes.count == 2 && old.notes.allSatisfy { $0.contains("is an old name of --") })
+        #expect(old.watchProgressNotifySeconds == 5)
+        #expect(old.peerTLS.trustedCAFile == "/ca")
+        #expect(old.notes.count == 2)
+        #expect(old.notes.allSatisfy { $0.contains("is an old name of --") })
+
         #expect(try Self.parse(["--max-learners=2", "--experimental-max-learners=3"]).learnersMax == 2)
         let environment = ["ETCD_EXPERIMENTAL_MAX_LEARNERS": "3"]
         #expect(try Self.parse([], environment: environment).learnersMax == 3)
@@ -378,6 +416,7 @@ import Testing
                 "ETCD_VERSION": "3.5.1", "ETCD_UNSUPPORTED_ARCH": "arm64", "ETCDCTL_API": "3", "HOME": "/",
             ]
         ).notes
+
         #expect(
             notes == [
                 "unrecognized environment variable ETCD_DATA_DRI (did you mean ETCD_DATA_DIR?)",
@@ -391,10 +430,13 @@ import Testing
     func users() throws {
         let value = "jwt,priv-key=/key.pem,sign-method=RS256,ttl=10m"
         let configuration = try Self.parse(["--auth-token-ttl=0"], environment: ["ETCD_AUTH_TOKEN": value])
-        #expect(configuration.authToken == value && configuration.authTokenSeconds == 300)
+        #expect(configuration.authToken == value)
+        #expect(configuration.authTokenSeconds == 300)
         #expect(configuration.notes.isEmpty)
+
         let cost = try Self.parse(["--bcrypt-cost=3"])
-        #expect(cost.bcryptCost == 10 && cost.notes == ["--bcrypt-cost is taken as 10: it must be 4 to 31"])
+        #expect(cost.bcryptCost == 10)
+        #expect(cost.notes == ["--bcrypt-cost is taken as 10: it must be 4 to 31"])
     }
 
     @Test("Help shows the defaults, and lists flags without effect at the end")
@@ -402,9 +444,12 @@ import Testing
         let help = FlagTable.helpText
         #expect(help.contains("--max-txn-ops N\n      maximum number of operations in a transaction (default 128)"))
         #expect(help.contains("--heartbeat-interval N\n      milliseconds between heartbeats (default 100)"))
+
         let title = try #require(help.firstRange(of: "without effect:"))
         let flags = FlagTable.groups.flatMap(\.flags) + FlagTable.oldNames
-        let (settings, ignored) = (help[..<title.lowerBound], help[title.upperBound...])
+        let settings = help[..<title.lowerBound]
+        let ignored = help[title.upperBound...]
+
         for flag in flags { #expect(settings.contains("--\(flag.name)")) }
         for flag in FlagTable.restricted + FlagTable.withoutEffect { #expect(ignored.contains("--\(flag.name)")) }
     }
@@ -417,11 +462,14 @@ import Testing
                 "--initial-cluster-state=\(state)",
             ])
         }
-        let (a, b) = ("http://127.0.0.1:1", "http://[::1]:2")
+
+        let a = "http://127.0.0.1:1"
+        let b = "http://[::1]:2"
         #expect(refusal("a=\(a),b=\(b)", "http://LOCALHOST:1") == "accepted")
         #expect(refusal("a=http://[0:0:0:0:0:0:0:1]:2", b) == "accepted")
         // A joining member is identified by the URL with which it was added.
         #expect(refusal("a=\(a),b=\(b)", "http://localhost:2380", "existing") == "accepted")
+
         #expect(
             refusal("a=\(a)", "http://127.0.0.1:3")
                 == "--initial-cluster has a=\(a) but missing from --initial-advertise-peer-urls=http://127.0.0.1:3")

@@ -25,6 +25,7 @@ struct JoinPlanTests {
         for member in table.members where !down.contains(member.id.rawValue) {
             situation.noteConnection(with: member.id, ageNanoseconds: .max)
         }
+
         return JoinPlan(
             new: Self.member(9, isLearner: true, at: host), replaced: MemberID(replacing), situation: situation)
     }
@@ -37,17 +38,23 @@ struct JoinPlanTests {
         func plan(servers: Int, hasThird: Bool = false, replacing: UInt64 = 0, at url: String, asServer: Bool = false)
             -> JoinPlan
         {
-            var (third, new) = (Self.member(3), Self.member(9, isLearner: true))
-            (third.role, new.role, new.peerURLs) = (.storeOnlyHost, asServer ? .server : .storeOnlyContainer, [url])
+            var third = Self.member(3)
+            var new = Self.member(9, isLearner: true)
+            third.role = .storeOnlyHost
+            new.role = asServer ? .server : .storeOnlyContainer
+            new.peerURLs = [url]
+
             let table = MemberTable(members: Self.voters.prefix(servers) + (hasThird ? [third] : []))
             var situation = MembershipChecks.Situation(table: table, leader: MemberID(1))
             for member in table.members { situation.noteConnection(with: member.id, ageNanoseconds: .max) }
             return JoinPlan(new: new, replaced: MemberID(replacing), situation: situation)
         }
+
         #expect(plan(servers: 2, at: "https://h9:2380").next() == .add)
         #expect(refuses(plan(servers: 1, at: "https://h9:2380")))
         #expect(refuses(plan(servers: 2, at: "https://h1:12380")))
         #expect(refuses(plan(servers: 2, at: "https://localhost:2380")))
+
         #expect(refuses(plan(servers: 2, hasThird: true, at: "https://h9:2380")))
         #expect(plan(servers: 2, hasThird: true, replacing: 3, at: "https://h9:2380").next() == .add)
         #expect(refuses(plan(servers: 2, hasThird: true, at: "https://h3:12380", asServer: true)))
@@ -58,7 +65,9 @@ struct JoinPlanTests {
     func deadVoter() {
         var blocked = plan(down: [3])
         blocked.longSilent = [MemberID(3)]
-        #expect(waits(blocked) && "\(blocked.next())".contains("(m3) does not respond"))
+
+        #expect(waits(blocked))
+        #expect("\(blocked.next())".contains("(m3) does not respond"))
         #expect(plan().next() == .add)
     }
 
@@ -66,6 +75,7 @@ struct JoinPlanTests {
     func runningPredecessor() {
         #expect(plan(replacing: 3).next() == .add)
         #expect(waits(plan(replacing: 3, at: 3)))
+
         var earlier = plan(replacing: 3)
         earlier.removesPredecessor = false
         #expect(earlier.next() == .remove(MemberID(3)))
@@ -84,10 +94,13 @@ struct JoinPlanTests {
         #expect(waits(plan(learners: [4])))
         #expect(refuses(plan(at: 4, learners: [4])))
         #expect(plan(at: 4, learners: [4], down: [4]).next() == .remove(MemberID(4)))
+
         var silent = plan(learners: [4], down: [4])
         #expect(waits(silent))
+
         silent.longSilent = [MemberID(4)]
         #expect(silent.next() == .remove(MemberID(4)))
+
         silent.expiry = "the token has expired"
         #expect(refuses(silent))
     }
@@ -95,8 +108,10 @@ struct JoinPlanTests {
     @Test("a learner may repeat its join, also at another address")
     func repeatedJoin() {
         #expect(plan(learners: [9]).next() == .admit)
+
         var moved = plan(at: 8, learners: [9])
         #expect(moved.next() == .updateURLs)
+
         moved.expiry = "the token has expired"
         #expect(refuses(moved))
     }
@@ -108,6 +123,7 @@ struct JoinPlanTests {
             let answers = zip(Self.voters.dropFirst(), failures).map { (member: $0, failures: $1) }
             return change.verdict(answers, own: MemberID(1), MemberTable(members: Self.voters)) == .record
         }
+
         #expect(records(["refused", ""]))
         #expect(records(["refused", ""], ["refused", ""]))
         #expect(!records())
@@ -121,11 +137,15 @@ struct JoinPlanTests {
         var configuration = ServerConfiguration()
         configuration.pki = MemberPKI(dataDirectory: "/nowhere")
         // No machine has an address that is reserved for examples.
-        let (here, first, second) = ("https://127.0.0.1:2380", "https://203.0.113.1:2380", "https://203.0.113.2:2380")
+        let here = "https://127.0.0.1:2380"
+        let first = "https://203.0.113.1:2380"
+        let second = "https://203.0.113.2:2380"
+
         func guesses(_ urls: String...) -> [String] {
             let members = zip(Self.voters, urls).map { ClusterMember(id: $0.id, name: $0.name, peerURLs: [$1]) }
             return configuration.guessedPeerURLs(own: MemberID(1), among: members)
         }
+
         #expect(guesses(first, here, second) == [first, second])
         #expect(guesses(here, first, second).isEmpty)
         #expect(guesses(first, second).isEmpty)

@@ -61,6 +61,7 @@ import Testing
         for case .delete(let key, let end) in branch {
             deletes.formUnion(universe.filter { end.isEmpty ? $0 == key : $0 >= key && $0 < end })
         }
+
         for case .txn(_, let success, let failure) in branch {
             let then = try changes(success)
             let otherwise = try changes(failure)
@@ -70,6 +71,7 @@ import Testing
             puts.formUnion(then.puts.union(otherwise.puts))
             deletes.formUnion(then.deletes.union(otherwise.deletes))
         }
+
         for case .put(let key) in branch {
             if puts.contains(key) || deletes.contains(key) { throw Duplicate() }
             puts.insert(key)
@@ -81,6 +83,7 @@ import Testing
     private static func wrong(_ compares: Int, _ success: [Change], _ failure: [Change], _ max: Int) -> RequestError? {
         let count = Swift.max(compares, success.count, failure.count)
         if count > max { return .tooManyOperations }
+
         for change in success + failure {
             switch change {
             case .empty: return .keyNotFound
@@ -101,7 +104,9 @@ import Testing
             _ = try changes(success)
             _ = try changes(failure)
             return nil
-        } catch { return .duplicateKey }
+        } catch {
+            return .duplicateKey
+        }
     }
 
     private static func found(_ message: [UInt8], operationsMax: Int) -> RequestError? {
@@ -109,7 +114,9 @@ import Testing
             do throws(RequestError) {
                 _ = try RequestChecks.txn(bytes, operationsMax: operationsMax)
                 return nil
-            } catch { return error }
+            } catch {
+                return error
+            }
         }
     }
 
@@ -139,11 +146,13 @@ import Testing
             let failure = Self.randomBranch(&random, depth: 0, isDense: isDense)
             let compares = random.next(in: 0..<4)
             let limit = random.chance(oneIn: 3) ? random.next(in: 1..<8) : 128
+
             let expected = Self.expected(compares, success, failure, limit)
             let found = Self.found(Change.txn(compares, success, failure), operationsMax: limit)
             #expect(found == expected, "\(success) else \(failure), at most \(limit)")
             seen[expected, default: 0] += 1
         }
+
         // The random requests include all kinds of errors.
         for kind in [nil, .tooManyOperations, .duplicateKey, .emptyKey, .keyNotFound] as [RequestError?] {
             #expect(seen[kind, default: 0] > 5, "\(String(describing: kind))")
@@ -153,18 +162,22 @@ import Testing
     @Test("The cases of etcd's own tests have the same results")
     func named() {
         func check(_ success: [Change]) -> RequestError? { Self.found(Change.txn(0, success, []), operationsMax: 128) }
+
         #expect(check([.put("a"), .put("a")]) == .duplicateKey)
         #expect(check([.put("a"), .delete("a", Bytes())]) == .duplicateKey)
         #expect(check([.put("b"), .delete("a", "c")]) == .duplicateKey)
         #expect(check([.put("c"), .delete("a", "c")]) == nil)
         #expect(check([.delete("a", "c"), .delete("b", "d")]) == nil)
+
         // This range is empty, so it deletes nothing.
         #expect(check([.put("b"), .delete("c", "a")]) == nil)
+
         // Both branches of a nested transaction may put the same key, but two nested transactions may not.
         #expect(check([.txn(compares: 0, [.put("a")], [.put("a")])]) == nil)
         let one = Change.txn(compares: 0, [.put("a")], [])
         #expect(check([one, one]) == .duplicateKey)
         #expect(check([one, .txn(compares: 0, [], [.put("a")])]) == .duplicateKey)
+
         // A nested transaction must not put a key that an earlier one deletes. The other order is allowed.
         let delete = Change.txn(compares: 0, [.delete("a", Bytes())], [])
         #expect(check([delete, one]) == .duplicateKey)
@@ -176,6 +189,7 @@ import Testing
         func key(_ outer: Int, _ inner: Int, _ last: Int) -> Bytes {
             Bytes([UInt8(outer), UInt8(inner), UInt8(last)])
         }
+
         // Even branches delete every other key, and odd ones put the keys in between.
         func branch(_ outer: Int, _ inner: Int) -> Change {
             .txn(
@@ -186,14 +200,19 @@ import Testing
                         ? .delete(key(outer, inner, number), Bytes()) : .put(key(outer, inner - 1, number))
                 }, [])
         }
+
         var branches = (0..<30).map { outer in
             Change.txn(compares: 0, (0..<30).map { branch(outer, $0) }, [])
         }
         #expect(Self.found(Change.txn(0, branches, []), operationsMax: 128) == nil)
+
+        // An earlier branch deletes the first of these keys and puts the second. None touches the third.
         branches.append(.txn(compares: 0, [.put(key(17, 8, 4))], []))
         #expect(Self.found(Change.txn(0, branches, []), operationsMax: 128) == .duplicateKey)
+
         branches[30] = .txn(compares: 0, [.put(key(17, 8, 5))], [])
         #expect(Self.found(Change.txn(0, branches, []), operationsMax: 128) == .duplicateKey)
+
         branches[30] = .txn(compares: 0, [.put(key(17, 8, 64))], [])
         #expect(Self.found(Change.txn(0, branches, []), operationsMax: 128) == nil)
     }
@@ -205,9 +224,13 @@ import Testing
                 do throws(RequestError) {
                     _ = try RequestChecks.put(bytes)
                     return nil
-                } catch { return error }
+                } catch {
+                    return error
+                }
             }
         }
+
+        // The tags are 0x0a for the key, 0x12 value, 0x18 lease, 0x28 ignore_value and 0x30 ignore_lease.
         #expect(put([]) == .emptyKey)
         #expect(put([0x0a, 1, 0x61]) == nil)
         #expect(put([0x0a, 1, 0x61, 0x12, 1, 0x62, 0x28, 1]) == .valueProvided)
@@ -215,14 +238,19 @@ import Testing
         #expect(put([0x0a, 1, 0x61, 0x18, 3, 0x30, 1]) == .leaseProvided)
         #expect(put([0x0a, 1, 0x61, 0x12, 1, 0x62, 0x18, 3, 0x28, 1, 0x30, 1]) == .valueProvided)
         #expect(put([0x0a, 9, 0x61]) == .malformed)
+
         func range(_ bytes: [UInt8]) -> RequestError? {
             bytes.withUnsafeBytes { bytes in
                 do throws(RequestError) {
                     _ = try RequestChecks.range(bytes)
                     return nil
-                } catch { return error }
+                } catch {
+                    return error
+                }
             }
         }
+
+        // Here 0x28 is the sort order, and 0x30 the sort target.
         #expect(range([0x28, 9]) == .emptyKey)
         #expect(range([0x0a, 1, 0x61, 0x28, 3]) == .invalidSortOption)
         #expect(range([0x0a, 1, 0x61, 0x30, 5]) == .invalidSortOption)

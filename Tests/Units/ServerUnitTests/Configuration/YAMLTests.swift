@@ -15,7 +15,9 @@ import Testing
         do {
             for document in try YAMLNode.documents(in: text) { _ = try document.members() }
             return "accepted"
-        } catch { return "\(error)" }
+        } catch {
+            return "\(error)"
+        }
     }
 
     private static let scalars: [(String, YAMLScalar)] = [
@@ -52,8 +54,10 @@ import Testing
         #expect(try Self.members("{b: 2, <<: {b: 1}}") == ["b=1"])
         #expect(try Self.members("{<<: [{a: 1}, {a: 2, <<: {b: 3}}]}") == ["a=1", "b=3"])
         #expect(try Self.members("{'<<': 1, !!merge <<: {a: 1}}") == ["<<=1", "a=1"])
+
         let members = try #require(try Self.node("{<<: {a: 0}, a: 1, a: 2, a: 3}").members())
-        #expect(members.map(\.value.text) == ["3"] && members[0].replaced.map(\.text) == ["1", "2"])
+        try #require(members.map(\.value.text) == ["3"])
+        #expect(members[0].replaced.map(\.text) == ["1", "2"])
     }
 
     @Test(
@@ -70,6 +74,7 @@ import Testing
     func aliases() {
         let long = String(repeating: "x", count: 100_000)
         let document = "---\na: &a \(long)\nb: [\(Array(repeating: "*a", count: 100).joined(separator: ","))]\n"
+
         #expect(Self.refusal(document) == "accepted")
         #expect(Self.refusal(document + document).hasSuffix("aliases repeat more than 16 MiB"))
         #expect(Self.refusal(String(repeating: "[", count: 100_000)).hasSuffix("nested deeper than 512"))
@@ -81,15 +86,19 @@ import Testing
         let marked = "\u{FEFF}" + text
         let big: [UInt8] = marked.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
         let little: [UInt8] = marked.utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
+
         for bytes in [Array(text.utf8), Array(marked.utf8), big, little] {
             #expect(try Array(YAMLNode.text(decoding: bytes).utf8) == Array(text.utf8))
         }
+
         let utf32: [UInt8] = [0xFF, 0xFE, 0, 0, 0x61, 0, 0, 0]
         let latin: [UInt8] = Array("a: 1\nb: ".utf8) + [0xE9]
         for (bytes, line) in [(utf32, 1), (Array(little[2..<6]), 1), (Array(big.dropLast()), 1), (latin, 2)] {
             let error = #expect(throws: YAMLNode.SyntaxError.self) { try YAMLNode.text(decoding: bytes) }
-            #expect(error?.position.line == line && error?.message.hasSuffix("save it as UTF-8") == true)
+            #expect(error?.position.line == line)
+            #expect(error?.message.hasSuffix("save it as UTF-8") == true)
         }
+
         let joined = try YAMLNode.documents(in: marked + "---\n" + marked)
         #expect(try joined.map { try $0.members()?.map(\.name) } == [["a"], ["a"]])
     }

@@ -1,6 +1,7 @@
 import MartletTransport
 import Testing
 
+/// Tests the default number of event loops.
 @Suite struct EventLoopCountTests {
     @Test(
         "A small board has one event loop, and a large machine at most sixteen",

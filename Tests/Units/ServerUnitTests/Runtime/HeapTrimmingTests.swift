@@ -10,6 +10,7 @@ struct HeapTrimmingTests {
         let slack = HeapTrimPacing.slackBytesMin
         #expect(!HeapTrimPacing.isWorthwhile(residentBytes: slack + 1000, inUseBytes: 1000))
         #expect(HeapTrimPacing.isWorthwhile(residentBytes: slack + 1001, inUseBytes: 1000))
+
         // In a large heap, a small free part is normal.
         #expect(!HeapTrimPacing.isWorthwhile(residentBytes: 1100 << 20, inUseBytes: 1000 << 20))
         #expect(HeapTrimPacing.isWorthwhile(residentBytes: 600 << 20, inUseBytes: 10 << 20))
@@ -17,7 +18,9 @@ struct HeapTrimmingTests {
 
     @Test func looksWithoutUseBecomeRare() {
         var pacing = HeapTrimPacing(now: 0)
-        #expect(!pacing.isDue(now: Self.second) && pacing.isDue(now: 2 * Self.second))
+        #expect(!pacing.isDue(now: Self.second))
+        #expect(pacing.isDue(now: 2 * Self.second))
+
         var now = 2 * Self.second
         var pauses: [UInt64] = []
         for _ in 0..<8 {
@@ -25,9 +28,12 @@ struct HeapTrimmingTests {
             pauses.append(pacing.patience(now: now))
             now += pauses.last!
         }
-        #expect(pauses == pauses.sorted() && pauses.last == HeapTrimPacing.pauseMax)
+        #expect(pauses == pauses.sorted())
+        #expect(pauses.last == HeapTrimPacing.pauseMax)
+
         pacing.looked(.init(checkNanoseconds: 0, freedBytes: 500 << 20), now: now)
         #expect(pacing.patience(now: now) == HeapTrimPacing.pauseMin)
+
         // After an expensive check the next one comes much later.
         pacing.looked(.init(checkNanoseconds: Self.second / 10), now: now)
         #expect(pacing.patience(now: now) == 200 * Self.second)

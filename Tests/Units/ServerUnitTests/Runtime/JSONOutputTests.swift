@@ -19,8 +19,12 @@ import Testing
     func logRecords() throws {
         let metadata: Logger.Metadata = ["n": .stringConvertible(7), "ok": .stringConvertible(true), Self.text: "x"]
         let line = LogLine(level: .warning, message: Self.text, metadata: metadata).text(.json)
+
         let object = try #require(try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any])
-        #expect(object["msg"] as? String == Self.text && object[Self.text] as? String == "x")
-        #expect(object["level"] as? String == "warn" && line.contains(#""n":7,"ok":true"#) && line.hasSuffix("}\n"))
+        #expect(object["msg"] as? String == Self.text)
+        #expect(object[Self.text] as? String == "x")
+        #expect(object["level"] as? String == "warn")
+        #expect(line.contains(#""n":7,"ok":true"#))
+        #expect(line.hasSuffix("}\n"))
     }
 }

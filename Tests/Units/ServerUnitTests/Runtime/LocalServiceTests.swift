@@ -36,6 +36,7 @@ import Testing
                     if case .end(let end) = part { status.withLockedValue { $0 = end } }
                 }
             }
+
             pending = call
             call.begin { () throws(RPCStatus) -> Bytes? in Bytes(request) }
             return call
@@ -47,14 +48,19 @@ import Testing
     @Test("A lock is granted only while its key is the one that entered", arguments: [0, 5, 8] as [Int64])
     func lockNeedsItsKey(createdAt revision: Int64) async throws {
         let lock: [UInt8] = try V3lockpb_LockRequest.with { $0.lease = 1 }.serializedBytes()
+
         var txn = Etcdserverpb_TxnResponse()
         txn.succeeded = true
         txn.header.revision = 5
         let entered: [UInt8] = try txn.serializedBytes()
+
         var range = Etcdserverpb_RangeResponse()
         range.header.revision = 9
         if revision > 0 {
-            range.kvs = [Mvccpb_KeyValue.with { ($0.key, $0.createRevision) = (Data("/1".utf8), revision) }]
+            var row = Mvccpb_KeyValue()
+            row.key = Data("/1".utf8)
+            row.createRevision = revision
+            range.kvs = [row]
             range.count = 1
         }
         let keys: [UInt8] = try range.serializedBytes()
@@ -74,6 +80,7 @@ import Testing
             }
             _ = dispatcher.call(lock, on: loop, status: status)
         }
+
         try await eventually("the call ends") { status.withLockedValue { $0 != nil } }
         let expected = revision == 5 ? RPCStatus.ok : RPCStatus(.unknown, "mutex: session is expired")
         #expect(status.withLockedValue { $0 } == expected)
@@ -84,6 +91,7 @@ import Testing
         let status = NIOLockedValueBox<RPCStatus?>(nil)
         let hashes = NIOLockedValueBox(0)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
+
         loop.execute {
             let queue = PasswordQueue()
             let dispatcher = Dispatcher { _, call, _ in
@@ -92,6 +100,7 @@ import Testing
             for _ in 0..<2000 { dispatcher.call([], on: loop, status: status).cancel() }
             _ = dispatcher.call([], on: loop, status: status)
         }
+
         try await eventually("the last call ends") { status.withLockedValue { $0 != nil } }
         #expect(status.withLockedValue { $0 } == RPCStatus.ok)
         #expect(hashes.withLockedValue { $0 } <= System.coreCount + 1)

@@ -5,6 +5,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Testing
 
+/// Tests that a sender can run a mailbox's turn in place of its owner.
 @Suite struct MailboxGuestTests {
     private struct Record {
         var isInTurn = false
@@ -28,11 +29,14 @@ import Testing
                     if pthread_self() != owner { $0.guestTurns += 1 }
                     if items.isEmpty { $0.emptyTurns += 1 }
                 }
+
                 if items.contains(where: { $0 % 64 == 0 }) { usleep(20) }
+
                 record.withLockedValue {
                     $0.items += items
                     $0.isInTurn = false
                 }
+
                 guard let patience, !items.isEmpty else { return .max }
                 return (NIODeadline.now() + patience).uptimeNanoseconds
             }
@@ -43,7 +47,9 @@ import Testing
     func manySenders(admitsGuests: Bool) async throws {
         if admitsGuests { mailbox.admitGuests() }
         let owner = startOwner()
-        let (senders, count) = (3, 3000)
+
+        let senders = 3
+        let count = 3000
         let threads = (0..<senders).map { sender in
             WorkerThread.start("sender") {
                 for item in sender * count..<(sender + 1) * count {
@@ -53,11 +59,14 @@ import Testing
                 }
             }
         }
+
         try await eventually("all items are taken") { record.withLockedValue { $0.items.count } == senders * count }
         mailbox.close()
         for thread in threads + [owner] { thread.join() }
+
         let result = record.withLockedValue { $0 }
-        #expect(result.overlaps == 0 && (admitsGuests || result.guestTurns == 0))
+        #expect(result.overlaps == 0)
+        if !admitsGuests { #expect(result.guestTurns == 0) }
         for sender in 0..<senders {
             #expect(result.items.filter { $0 / count == sender } == Array(sender * count..<(sender + 1) * count))
         }
@@ -67,6 +76,7 @@ import Testing
     func guestSetsTimer() async throws {
         mailbox.admitGuests()
         let owner = startOwner(patience: .milliseconds(1))
+
         var emptyTurns = 0
         try await eventually("a guest has run a turn") {
             emptyTurns = record.withLockedValue { $0.emptyTurns }
@@ -74,7 +84,9 @@ import Testing
             mailbox.runTurnOrWake()
             return record.withLockedValue { $0.guestTurns } > 0
         }
+
         try await eventually("the owner wakes") { record.withLockedValue { $0.emptyTurns } > emptyTurns }
+
         mailbox.close()
         owner.join()
     }
