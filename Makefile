@@ -315,6 +315,12 @@ test-programs: libraries $(LINK)/replacements.o
 lint:
 	@$(STEP) format $(MAKE) --no-print-directory format
 	@$(STEP) "lint of the scripts" ./scripts/lint
+	@$(STEP) site ./scripts/site
+
+# The manual as a site with a search, in .build/site.
+.PHONY: site
+site:
+	@./scripts/site
 
 format:
 	swift format lint --strict --parallel --recursive Package.swift \
