@@ -86,11 +86,14 @@ class Host:
         return self.run("systemctl show --value -p MainPID martlet")
 
     def offer_upgrade(self):
-        """Replaces the package's file with the same package under a later version."""
+        """Replaces the package's file with the same package under a later version, and adds its installer."""
+        run(f"cp {PACKAGES}/install.sh {self.home}")
         self.run("""
             dpkg-deb --raw-extract martlet_*.deb next
             rm martlet_*.deb
             sed -i 's/^Version: .*/&+next/' next/DEBIAN/control
             dpkg-deb -Znone --build next .
             rm -r next
+            sed -i "s/^MARTLET_RELEASE=.*/MARTLET_RELEASE=$(dpkg-deb --field martlet_*.deb Version)/" install.sh
+            sha256sum martlet_*.deb >SHA256SUMS
         """)

@@ -42,8 +42,8 @@ class Backups(Case):
 
     @needs_kubernetes
     def test_deleted_namespace_comes_back(self):
-        [begin] = blocks("docs/operating/backups.md", "Continuous backups")
-        inspect, restore = map(local, blocks("docs/operating/restore.md", "Restore to a point in time"))
+        [begin] = blocks("docs/reference/backups-by-hand.md", "Continuous backups")
+        inspect, restore = map(local, blocks("docs/reference/backups-by-hand.md", "Restore to a point in time"))
         make_key, server = local(begin).splitlines()
         self.run_here(f"{make_key}\n{ROOT}/scripts/certificates . 10.0.0.5")
         members = self.start_members(server)

@@ -10,19 +10,21 @@ READY = "ready to serve client requests"
 class Manuals(Case):
     def test_every_section_with_commands_has_a_test(self):
         tests = "".join(path.read_text() for path in Path(__file__).parent.glob("*.py"))
-        names = ["backups", "certificates", "full-store", "k3s-upgrade", "sizing", "upgrade"]
+        names = ["backups", "full-store", "k3s-upgrade", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
-        guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "helm", "install", "statefulset"]]
+        guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "helm", "install"]]
+        guides += [f"docs/reference/{name}.md" for name in ["backups-by-hand", "certificates"]]
         untested = [(path, heading) for path in ["README.md", "docs/reference/objects.md", *guides]
                     for heading, commands in sections(path).items()
                     if commands and f'blocks("{path}", "{heading}")' not in tests]
         # That section's commands have example IDs. ClusterTests remove, add and promote members.
-        self.assertEqual(set(untested) - {("docs/operating/certificates.md", "Replace a member")}, set())
+        self.assertEqual(set(untested) - {("docs/reference/certificates.md", "Replace a member")}, set())
 
     def test_opening_commands(self):
         """Two pages begin with a command of the page on k3s, whose tests run `setup` and `restore`."""
-        shown = [line for commands in sections("docs/getting-started/k3s.md").values()
+        shown = [line.replace("sh install.sh", "martletctl")
+                 for commands in sections("docs/getting-started/k3s.md").values()
                  for line in "".join(commands).splitlines()]
         [backups] = blocks("docs/operating/backups.md", "")
         [restore] = blocks("docs/operating/restore.md", "")
@@ -39,7 +41,7 @@ class Manuals(Case):
         [script] = blocks("docs/getting-started/install.md", "")
         self.assertTrue(install.startswith(script.strip()), install)
         guide = blocks("docs/getting-started/k3s.md", "Set it up")
-        self.assertIn(install.replace("sh install.sh", "martletctl"), "".join(guide))
+        self.assertIn(install, "".join(guide))
         [check] = blocks("README.md", "Check any endpoint")
         guide = blocks("conformance/README.md", "Install it") + blocks("conformance/README.md", "Run it")
         shown = [line.replace(".build/packages/conformance/", "") for line in check.splitlines()]
@@ -65,7 +67,7 @@ class Manuals(Case):
     @needs_kubernetes
     def test_api_server(self):
         store, api_server = blocks("docs/getting-started/api-server.md", "Start both")
-        [deploy] = blocks("docs/getting-started/statefulset.md", "Three members in a cluster")
+        [deploy] = blocks("docs/getting-started/helm.md", "Without Helm")
         self.run_here(f"{ROOT}/scripts/certificates . 10.0.0.5")
         recipient = self.run_here("mkdir backups; age-keygen -o identity.txt; age-keygen -y identity.txt")
         backups = f"ETCD_BACKUP_TO=$PWD/backups ETCD_BACKUP_CHANGES_INTERVAL=1s ETCD_BACKUP_RECIPIENT={recipient}"

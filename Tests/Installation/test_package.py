@@ -133,7 +133,7 @@ class ThreeHosts(Case):
         self.first = self.hosts[0]
         self.everywhere("apt-get install -y ./martlet_*.deb")
         self.install_certificates()
-        start, self.check = blocks("docs/operating/certificates.md", "Three members on hosts")
+        start, self.check = blocks("docs/reference/certificates.md", "Three members on hosts")
         self.everywhere("cd /usr/share/martlet\n" + start)
         for host in self.hosts:
             host.profile = self.check.split("martletctl")[0]
@@ -154,15 +154,15 @@ class ThreeHosts(Case):
             eventually(host.run, "systemctl is-active martlet\n" + self.check)
 
     def install_certificates(self):
-        [make] = blocks("docs/operating/certificates.md", "Make them")
-        [install] = blocks("docs/operating/certificates.md", "Install them")
+        [make] = blocks("docs/reference/certificates.md", "Make them")
+        [install] = blocks("docs/reference/certificates.md", "Install them")
         self.first.run(make)
         for host in self.hosts[1:]:
             run(f"cp -r --parents pki/{host.name} {host.home}", cwd=self.first.home)
         self.everywhere(install)
 
     def renew_certificates(self):
-        [expiry] = blocks("docs/operating/certificates.md", "Renew them")
+        [expiry] = blocks("docs/reference/certificates.md", "Renew them")
         self.assertIn("notAfter=", self.first.run(expiry))
         served = "{ openssl s_client -connect localhost:2379 || true; } | openssl x509 -serial -noout"
         before = self.everywhere(served)
@@ -181,7 +181,7 @@ class ThreeHosts(Case):
             host.run(f"systemctl is-active martlet; martletctl put /upgraded/{host.name} yes")
 
     def upgrade_at_once(self):
-        install, start = blocks("docs/operating/upgrade.md", "All members at once")
+        install, start = blocks("CHANGELOG.md", "From 0.1.0")
         for host in self.hosts:
             host.offer_upgrade()
             host.run(install)
@@ -191,7 +191,7 @@ class ThreeHosts(Case):
         self.assertEqual(self.first.run("martletctl get --print-value-only --prefix /upgraded").split(), ["yes"] * 3)
 
     def back_up_by_timer(self):
-        [enable] = blocks("docs/operating/backups.md", "Backups by a timer")
+        [enable] = blocks("docs/reference/backups-by-hand.md", "Backups by a timer")
         host = self.first
         oldest = host.run(enable).split()[0]
         host.run("systemctl is-active martlet-backup.timer; systemctl stop martlet-backup.timer")
@@ -202,8 +202,8 @@ class ThreeHosts(Case):
         self.assertEqual(host.run("ls /var/lib/martlet-backup").split(), kept)
 
     def back_up_and_restore(self):
-        [save] = blocks("docs/operating/backups.md", "One backup")
-        restore, start, check = blocks("docs/operating/restore.md", "A cluster with your own certificates")
+        [save] = blocks("docs/reference/backups-by-hand.md", "One backup")
+        restore, start, check = blocks("docs/reference/backups-by-hand.md", "A cluster with your own certificates")
         self.first.run(save + "martletctl put /state second")
         for host in self.hosts[1:]:
             run(f"cp {self.first.home}/backup {host.home}")

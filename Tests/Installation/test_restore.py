@@ -16,8 +16,8 @@ class Restore(Case):
         return hosts
 
     def test_one_member(self) -> None:
-        restore, check = blocks("docs/operating/restore.md", "One member")
-        schedule, verify = blocks("docs/operating/backups.md", "Scheduled backups")
+        restore, check = blocks("docs/reference/backups-by-hand.md", "One member")
+        schedule, verify = blocks("docs/reference/backups-by-hand.md", "Scheduled backups")
         [host] = self.install(1)
         host.run("systemctl start martlet\n" + SAVE)
         self.assertIn("The old data is in /var/lib/martlet/before-restore-", host.run(restore))
@@ -30,7 +30,7 @@ class Restore(Case):
         self.assertEqual(host.run(READ), "scheduled")
 
     def test_cluster_with_tokens(self) -> None:
-        stop, restore, rejoin, check = blocks("docs/operating/restore.md", "A cluster with tokens")
+        stop, restore, rejoin, check = blocks("docs/reference/backups-by-hand.md", "A cluster with tokens")
         found, variables = blocks(GUIDE, "Create the cluster")
         make_token, join = blocks(GUIDE, "Add a member")
         founder, joiner = hosts = self.install(2)

@@ -107,7 +107,7 @@ class Walk(HostCase):
         self.url, messages = self.listen_for_messages()
         [commands] = blocks(GUIDE, "Set it up")
         [rehearse] = blocks("docs/operating/restore.md", "Rehearse a restore")
-        setup = commands.splitlines()[-1].replace("https://ntfy.example/lab", self.url)
+        setup = commands.strip().replace("sh install.sh", "martletctl").replace("https://ntfy.example/lab", self.url)
         # The other servers must learn this flag, or they cannot read the Secrets.
         host.install_k3s("--secrets-encryption")
         host.start_writer()
@@ -258,7 +258,7 @@ class Walk(HostCase):
         second.install_k3s()
         (second.home / "copy.key").write_text(self.recovery)
         [restore] = blocks("docs/operating/restore.md", "Restore on a new machine")
-        restore = restore.splitlines()[-1].replace("martlet-recovery.key", "copy.key")
+        restore = restore.strip().replace("sh install.sh", "martletctl").replace("martlet-recovery.key", "copy.key")
         # The location has the history from before the first restore too, so --yes does not suffice.
         self.assertIn("several histories", self.refused(second, restore + " --yes"))
         self.command(second, f"echo y | {restore} --end-history")
