@@ -12,6 +12,7 @@ theme:
   name: readthedocs
   custom_dir: theme
   navigation_depth: 2
+  sticky_navigation: false
   # The theme would load its highlighter from another host.
   highlightjs: false
   # theme/search.js reads the index.

@@ -1,13 +1,14 @@
-// Searches the sections of the manual. MkDocs' own search needs a web server, and takes the colons and dashes of a pasted
-// error message for operators. Here, a section scores for each word and each phrase that it shares with the query, and
-// scores more for rare ones.
+// Searches the sections of the manual. MkDocs' own search needs a web server, and takes the colons and dashes of a
+// pasted error message for operators. Here, a section scores for each word and each phrase that it shares with the
+// query, and scores more for rare ones.
 "use strict";
 
 const RESULTS_MAX = 20;
 const PHRASE_WORDS_MAX = 3;
 const EXCERPT_WORDS = 40;
 const TITLE_WEIGHT = 2;
-// A section of this many characters needs two occurrences of a phrase to score as a very short one does with one.
+const INTRODUCTION_WEIGHT = 1.1;
+// A match counts for less in a section that is long in comparison with this number of characters.
 const LONG_SECTION = 4000;
 // Most readers want a guide or the reference, so the internals and the project's pages rank lower.
 const MANUAL = /^docs\/(getting-started|operating|reference)\//;
@@ -67,13 +68,15 @@ function score(section, terms) {
     if (section.titleWords.includes(phrase)) sum += (weight * TITLE_WEIGHT) / terms.length;
   }
 
+  if (section.title === section.page) sum *= INTRODUCTION_WEIGHT;
   if (MANUAL.test(section.location)) return sum;
   return sum * BACKGROUND_WEIGHT;
 }
 
 // The words of the passage that matches best.
 function excerpt(section, terms) {
-  const words = section.text.split(/\s+/);
+  // The index has a space after each link and each piece of code, even before a punctuation mark.
+  const words = section.text.replace(/ ([.,:;)])(?=\s|$)/g, "$1").split(/\s+/);
   let best = { sum: -1, passage: [] };
   for (let start = 0; start < words.length; start += EXCERPT_WORDS / 4) {
     const passage = words.slice(start, start + EXCERPT_WORDS);
