@@ -83,7 +83,7 @@ import Testing
     @Test("The documents start the server with flags that exist")
     func documented() throws {
         let pages = try FileManager.default.subpathsOfDirectory(atPath: Repository.path("docs")).filter {
-            $0.hasSuffix(".md") && ($0.hasPrefix("getting-started/") || $0.hasPrefix("operating/"))
+            $0.hasSuffix(".md") && !$0.hasPrefix("internals/")
         }
 
         var count = 0
