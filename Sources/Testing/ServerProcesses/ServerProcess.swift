@@ -40,6 +40,8 @@ package final class ServerProcess: Sendable {
         package var flags: [String] = []
         /// The TLS settings of clients; nil for plain text. The server's own TLS is set by `flags`.
         package var tls: TLSConfiguration?
+        /// The scheme of the peer URLs. With `https`, `flags` must name the certificates.
+        package var peerScheme = "http"
         /// True to signal the command's descendants too: see `ChildProcess.init`.
         package var hasOwnGroup = false
         /// Further environment variables of the server.
@@ -77,7 +79,7 @@ package final class ServerProcess: Sendable {
         package var clientURL: String { "\(tls == nil ? "http" : "https")://127.0.0.1:\(clientPort)" }
 
         /// The URL for other members.
-        package var peerURL: String { "http://127.0.0.1:\(advertisedPeerPort ?? peerPort)" }
+        package var peerURL: String { "\(peerScheme)://127.0.0.1:\(advertisedPeerPort ?? peerPort)" }
 
         /// The member's part of `--initial-cluster`.
         package var clusterEntry: String { "\(name)=\(peerURL)" }
@@ -86,7 +88,7 @@ package final class ServerProcess: Sendable {
             guard addsMemberFlags else { return command + flags }
 
             let member = ServerProcess.flags(
-                name: name, client: clientURL, peer: peerURL, listensAt: "http://127.0.0.1:\(peerPort)",
+                name: name, client: clientURL, peer: peerURL, listensAt: "\(peerScheme)://127.0.0.1:\(peerPort)",
                 cluster: initialCluster.isEmpty ? nil : initialCluster)
             let state = isJoining ? "existing" : "new"
             return command + member + ["--data-dir", dataDirectory, "--initial-cluster-state", state] + flags

@@ -4,6 +4,7 @@ import MartletClient
 import MartletEtcdAPI
 import MartletServerProcesses
 import MartletToolSupport
+import MartletTransportSecurity
 import NIOCore
 
 extension ServerProcess {
@@ -79,6 +80,31 @@ final class ClusterProcesses {
     /// Routes the other members' connections to this member through `link`. Call before `start`.
     func route(_ number: Int, through link: SlowLink) {
         members[number].settings.advertisedPeerPort = link.port
+        for member in members { member.settings.initialCluster = initialCluster }
+    }
+
+    /// Makes clients and peers use mutual TLS, with one certificate of a new CA. Call before `start`.
+    func requireCertificates() throws(CommandError) {
+        let caFile = directory + "/ca.crt"
+        let certificateFile = directory + "/bench.crt"
+        let keyFile = directory + "/bench.key"
+        do throws(TLSError) {
+            let authority = try CertificateAuthority(commonName: "bench-ca")
+            try SecretFile.write(authority.certificatePEM, to: caFile, isSecret: false)
+            let request = CertificateRequest(commonName: "bench", hosts: ["127.0.0.1"], validitySeconds: 365 * 86_400)
+            try authority.issue(request).write(certificateFile: certificateFile, keyFile: keyFile)
+        } catch { throw .failure("cannot create certificates: \(error.message)") }
+
+        var tls = TLSConfiguration.client(trustedCAFile: caFile, certificateFile: certificateFile, keyFile: keyFile)
+        tls.applicationProtocols = ["h2"]
+        let flags = [
+            "trusted-ca-file=\(caFile)", "cert-file=\(certificateFile)", "key-file=\(keyFile)", "client-cert-auth",
+        ]
+        for member in members {
+            member.settings.tls = tls
+            member.settings.peerScheme = "https"
+            member.settings.flags += flags.flatMap { ["--\($0)", "--peer-\($0)"] }
+        }
         for member in members { member.settings.initialCluster = initialCluster }
     }
 

@@ -19,6 +19,7 @@ struct ClusterContext {
     func target(_ members: [Int], connections: Int) -> BenchTarget {
         var target = BenchTarget(endpoints: members.compactMap { Endpoint(cluster.members[$0].settings.clientURL) })
         target.connections = connections
+        target.tls = cluster.members[0].settings.tls
         target.serverPIDs = cluster.pids
         target.progress = progress
         return target
@@ -47,6 +48,9 @@ enum ClusterWorkloads {
     private static let others: [CompareWorkload<ClusterContext>] = [
         CompareWorkload(
             name: "cluster-put", summary: "put over all members, 10 connections x 100 in flight, 256 B", run: put),
+        CompareWorkload(
+            name: "cluster-cas", summary: "compare-and-swap over all members with mutual TLS, 10 x 100, 1 KiB",
+            run: compareAndSwap),
         CompareWorkload(
             name: "cluster-range", summary: "linearizable read of one key at a follower, 10 x 100, 256 B", run: range),
         CompareWorkload(
@@ -89,7 +93,11 @@ enum ClusterWorkloads {
             let metric = CompareMetric(name: "CPU of all members per call", unit: "us", isBetterLower: true)
             figures.append((metric, cpu))
         }
-        return figures
+        if let own = report.figures.first(where: { $0.name == "client_cpu_us_per_call" }) {
+            let metric = CompareMetric(name: "CPU of the load generator per call", unit: "us", isBetterLower: true)
+            figures.append((metric, own.value))
+        }
+        return figures + report.writtenFigures
     }
 
     private static func put(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {
@@ -97,6 +105,18 @@ enum ClusterWorkloads {
         return try figures(
             try await SimpleWorkloads.put(
                 context.target([0, 1, 2], connections: 10), context.settings(keys: 100_000)))
+    }
+
+    private static func compareAndSwap(
+        _ context: ClusterContext
+    ) async throws(CommandError) -> [(CompareMetric, Double)] {
+        try context.cluster.requireCertificates()
+        try await context.cluster.start()
+
+        var settings = context.settings(keys: 10_000)
+        settings.valueBytes = 1024
+        return try figures(
+            try await SimpleWorkloads.compareAndSwap(context.target([0, 1, 2], connections: 10), settings))
     }
 
     private static func range(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {

@@ -13,38 +13,6 @@ struct NodeLeaseWorkload {
     /// The size of a stored Lease object.
     private static let valueBytes = 500
 
-    /// Creates all objects in turn, and then updates them in turn.
-    private final class Source: LoadSource {
-        let operations = ["update"]
-        /// The mod revision of each node's Lease: 0 before its creation, and -1 until a write is acknowledged.
-        private var revisions: [Int64]
-        private var values = ValuePool(sizeMax: valueBytes, seed: 1)
-        private var node = 0
-        /// Acknowledged writes whose event has not arrived.
-        var missingEvents = 0
-
-        init(nodes: Int) { revisions = Array(repeating: 0, count: nodes) }
-
-        func next() -> LoadCall? {
-            let expected = revisions[node]
-            // The last update of this node is still in flight.
-            if expected < 0 { return nil }
-
-            revisions[node] = -1
-            defer { node = (node + 1) % revisions.count }
-            let message = RequestBytes.optimisticPut(
-                key: FillSource.key(prefix, node), value: values.next(size: valueBytes), expected: expected)
-            return LoadCall(path: RPCPath(.txn), message: message, operation: 0, token: node)
-        }
-
-        func completed(_ call: LoadCall, reply: UnsafeRawBufferPointer) -> String? {
-            guard let txn = ReplyReader.txn(reply), txn.succeeded else { return "a current update has failed" }
-            revisions[call.token] = txn.revision
-            missingEvents += 1
-            return nil
-        }
-    }
-
     /// Needs an empty store, and a target with one event loop.
     func run(_ target: BenchTarget, _ settings: LoadSettings) async throws(CommandError) -> BenchReport {
         try await SimpleWorkloads.withHarness(target) { (harness) throws(CommandError) in
@@ -69,8 +37,8 @@ struct NodeLeaseWorkload {
         }
     }
 
-    private func watchedSource(_ connection: LoadConnection) -> Source {
-        let source = Source(nodes: nodes)
+    private func watchedSource(_ connection: LoadConnection) -> SwapSource {
+        let source = SwapSource(prefix: Self.prefix, keys: nodes, valueBytes: Self.valueBytes)
         connection.openStream(
             RPCPath(.watch), onMessage: { source.missingEvents -= ReplyReader.watch($0) { _ in }?.events ?? 0 },
             onEnd: { _ in }
