@@ -4,6 +4,7 @@ import Testing
 @testable import MartletKine
 
 /// The file that keeps k3s from starting on SQLite.
+/// `place` returns the directory to which it has moved the old files, or nil if there were none.
 @Suite struct KineBlockTests {
     private let root = FakeRoot()
     private var path: String { root.path + "/db/state.db" }

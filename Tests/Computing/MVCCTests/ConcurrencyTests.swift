@@ -185,6 +185,7 @@ import Testing
             onDisk ? try LMDBBackend.open(path: directory.path + "/data", options: .forTests) : MemoryBackend()
         var options = StoreOptions()
         options.tailBytesMax = 6000
+        // The points at which a batch may end have no minimum distance, so the backend can commit small batches.
         options.markBytesMin = 0
         let store = try Store.open(backend: backend, options: options)
 

@@ -95,6 +95,7 @@ import Testing
     @Test func shortAndPlainRangesStayOnTheLoop() throws {
         #expect(try plan(brief).rowCount == ReaderScope.briefKeysMax + 1)
         #expect(try plan(brief) { ($0.keysOnly, $0.limit) = (true, 500) }.rowCount == 500)
+        // The keys have the numbers 0 to 4096, so this sort visits only the last 97.
         #expect(try plan(brief, Self.key(4000)) { ($0.target, $0.order) = (.create, .descend) }.rowCount == 97)
     }
 }

@@ -35,6 +35,8 @@ import Testing
     }
 
     @Test func idlenessAndLostMembersAreNoStall() {
+        // A stall needs an uncommitted entry and a majority that responds. Responses in the first second of the wait
+        // are ignored, and a later response counts for ten seconds.
         var idle = Leader()
         var alone = Leader()
         let states = [

@@ -8,6 +8,7 @@ import MartletWriteAheadLog
 import Testing
 
 /// Every operation of a run fails once. The process stops or continues, and no acknowledged write is lost.
+/// `World.open` and `World.settle` compare the store with a model, and throw if the two differ.
 @Suite struct FaultTests {
     /// A run that is always the same up to the fault.
     private static func run(_ world: World) throws {
@@ -24,6 +25,7 @@ import Testing
         }
 
         try world.drain()
+        // Each `take` runs one turn of a thread. The turns of `.store` commit applied entries to the backend.
         while world.driver!.hasWork(.store) { try world.take(.store) }
         try world.take(.replica)
         try world.drain()

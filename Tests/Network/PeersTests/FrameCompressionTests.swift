@@ -98,6 +98,7 @@ private struct LinkModel {
     }
 
     @Test func betweenTheMarksNothingChanges() {
+        // Compression starts at a quarter of the window, and stops below a sixteenth.
         var compression = FrameCompression(windowBytes: 1600)
         let decisions = [399, 400, 100, 99, 399].map { compression.decide(waitingBytes: $0) }
         #expect(decisions == [false, true, true, false, false])

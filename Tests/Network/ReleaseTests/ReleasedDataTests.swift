@@ -79,6 +79,8 @@ import Testing
         folder.remove()
     }
 
+    /// In the stored cluster, m3 once lost its log and recovered it. Here m3 starts with its directory from before that
+    /// loss, so it must recover again.
     @Test("the stored record of a recovery exposes a disk from before it", arguments: ["0.4.0", "0.5.0", "0.6.0"])
     func fence(_ release: String) async throws {
         let released = try ReleasedState(release + "/cluster")

@@ -53,6 +53,7 @@ extension ConformanceTests {
         ) async throws -> String? {
             var options = RunOptions()
             options.stopsAtFirstFailure = true
+            // With zero, a case waits for a missing event only as long as its own limit says.
             options.patience = .zero
             options.isExclusive = cases.contains { $0.needsOwnServer || $0.sharesModelCheck }
             options.model.duration = .seconds(3)

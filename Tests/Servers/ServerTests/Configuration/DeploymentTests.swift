@@ -62,6 +62,7 @@ extension ServerTests {
             #expect(try await Tool.succeed(tool + ["get", "a"]) == "a\nb\n", "\(deployment.name)")
 
             for warning in deployment.warnings { #expect(server.logText.contains(warning), "\(server.logTail)") }
+            // One deployment sets ETCD_ROOT_PASSWORD to this word.
             #expect(!server.logText.contains("secret"))
             await server.discard()
         }

@@ -4,6 +4,7 @@ import Testing
 
 extension ServerTests {
     /// Tests clients that wait for a lock or in an election.
+    /// The JSON gateway takes keys in base64: `YQ==` is "a", and `YS8=` to `YTA=` is the range of the prefix "a/".
     @Suite("waiting for locks") struct WaitingTests {
         /// Waits until the lock or election `a` has `count` keys.
         private func waitForKeys(_ count: Int, _ server: TestServer, isAuthenticated: Bool = false) async throws {

@@ -70,6 +70,7 @@ extension ServerTests {
             try await Tool.succeed(["defrag"] + member.directoryFlags)
             try await expectRefusal(by: .etcd)
 
+            // A store named `restore.part` looks like an interrupted restore.
             try files.moveItem(atPath: disk + "/member/snap/db", toPath: disk + "/member/snap/restore.part")
             try await expectRefusal(by: .martlet)
 
@@ -104,6 +105,7 @@ extension ServerTests {
             try member.server.launch()
             #expect(await member.server.waitForEnd(within: .seconds(60)) == 1)
             #expect(member.server.logText.contains(".wal is damaged: the record at offset"))
+            // A converted directory would contain `store`, with symlinks for versions 0.1 and 0.2.
             #expect(!member.has("store"))
             try invertSector()
 

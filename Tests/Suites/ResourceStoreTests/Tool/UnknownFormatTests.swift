@@ -17,6 +17,7 @@ extension ResourceStoreTests {
         @Test("doctor reports them as not checked, and delete leaves them to kubectl")
         func notChecked() async throws {
             try await Tool.with { tool in
+                // This key tells both `doctor` and `delete` that an API server uses the store.
                 try await tool.put("masterleases/10.0.0.1", "k8s\0")
                 for (number, value) in Self.values.enumerated() {
                     try await tool.put("configmaps/default/v\(number)", value)

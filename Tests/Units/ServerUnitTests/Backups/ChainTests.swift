@@ -5,6 +5,7 @@ import Testing
 extension ServerUnitTests {
     @Suite("names and choice of backups") struct ChainTests {
         /// A file whose revisions and times count like its indexes.
+        /// One index gives a snapshot, and two give an incremental file with that range of entries.
         private func file(
             _ first: UInt64, _ last: UInt64? = nil, chain: Int = 1, history: UInt64 = 7
         ) -> BackupName {
