@@ -34,6 +34,23 @@ import Testing
         #expect(RecoveryFile(text: "# setting: LD_PRELOAD=/x\n", keys: []).settings == Settings())
     }
 
+    @Test func anInheritedKeyFileNamesTheKeysToDrop() {
+        let fields = """
+            # k3s-token: secret
+            # dropped-key: /registry/upgrade.cattle.io/plans/system-upgrade/agent
+            # dropped-key: /registry/upgrade.cattle.io/plans/system-upgrade/server
+            # other-members: yes
+
+            """
+        let file = RecoveryFile(text: fields, keys: [])
+
+        let plans = "/registry/upgrade.cattle.io/plans/system-upgrade/"
+        #expect(file.droppedKeys == [plans + "agent", plans + "server"])
+        #expect(file.k3sToken == "secret")
+        #expect(file.hadOtherMembers)
+        #expect(file.text.hasSuffix(fields))
+    }
+
     @Test func aCodeThatIsCutOrMistypedIsRefused() throws {
         let code = ModelHost.invitation.code
         #expect(try Invitation(code: code) == ModelHost.invitation)

@@ -55,8 +55,9 @@ import Testing
         try install(in: "/usr/local/bin")
         #expect(try host().installation.warning == nil)
 
-        // Only root can give a directory to any group.
-        guard chown(root.path + "/usr/local", 0, 50) == 0 else { return }
+        guard chown(root.path + "/usr/local", 0, 50) == 0 else {
+            try Test.cancel("only root can give a directory to the group staff")
+        }
         chmod(root.path + "/usr/local", 0o2775)
         try host().checkHandMadeSettings()
         #expect(try host().installation.warning?.text.contains("/usr/local,") == true)

@@ -120,7 +120,7 @@ import Testing
     @Test("Every member knows a token that went through the log, until its user is deleted")
     func tokens() throws {
         let machine = try makeMachine()
-        let root = Caller(name: "root", revision: machine.revision)
+        var root: Caller { Caller(name: "root", revision: machine.revision) }
         let request = AuthenticateRequest(name: "root", simpleToken: "prefix").encoded()
         #expect(try machine.apply(Field.authenticate, request) == nil)
         let token = Bytes(utf8: "prefix.\(machine.store.appliedIndex.rawValue)")
@@ -128,6 +128,18 @@ import Testing
 
         let other = AuthenticateRequest(name: "u", simpleToken: "x").encoded()
         #expect(try machine.apply(Field.authenticate, other) == .auth(.authenticationFailed))
+
+        var guest = AuthPasswordRequest()
+        guest.name = "guest"
+        #expect(try machine.apply(Field.authUserAdd, guest.encoded(addsUser: true), by: root) == nil)
+        let login = AuthenticateRequest(name: "guest", simpleToken: "visit").encoded()
+        #expect(try machine.apply(Field.authenticate, login) == nil)
+        let guestToken = Bytes(utf8: "visit.\(machine.store.appliedIndex.rawValue)")
+        #expect(machine.stateMachine.auth.tokens.user(of: guestToken, now: 0) == "guest")
+
+        #expect(try machine.apply(Field.authUserDelete, AuthNamesRequest(first: "guest").encoded(), by: root) == nil)
+        #expect(machine.stateMachine.auth.tokens.user(of: guestToken, now: 0) == nil)
+        #expect(machine.stateMachine.auth.tokens.user(of: token, now: 0) == "root")
 
         #expect(try machine.apply(Field.authDisable, Bytes(), by: root) == nil)
         #expect(machine.stateMachine.auth.tokens.user(of: token, now: 0) == nil)

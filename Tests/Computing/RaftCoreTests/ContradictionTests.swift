@@ -44,7 +44,7 @@ import Testing
         let snapshot = Message(type: .snapshot, to: two, from: three, term: Term(2), snapshot: image)
         #expect(refusal(node, snapshot) == .contradictsCommitted(LogIndex(4)))
 
-        // A late message of an old term gets the usual response.
+        // An append below the commit index that agrees with the log is no error.
         let late = Message(type: .append, to: two, from: three, term: Term(2), logTerm: Term(1), index: LogIndex(2))
         #expect(refusal(node, late) == nil)
         _ = cluster

@@ -194,11 +194,15 @@ import Testing
         #expect(cluster.leaders == [1])
         #expect(cluster[3].raft.term == Term(1))
 
-        // The leader learns the new term from the candidate's response. A member that has forgotten its leader grants
-        // its vote.
-        cluster[3].raft.forgetLeader()
+        // The leader learns the new term from the candidate's response.
         cluster.tick([1], times: 2)
+        #expect(cluster.leaders == [])
+
+        // A member that has forgotten its leader grants its vote.
+        cluster[3].raft.forgetLeader()
         cluster.elect(2)
+        #expect(cluster[3].disk.hardState.vote == MemberID(2))
+        #expect(cluster.leaders == [2])
         #expect(cluster[2].raft.term > Term(1))
     }
 

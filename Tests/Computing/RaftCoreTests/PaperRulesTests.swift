@@ -37,12 +37,13 @@ import Testing
 
     @Test func p53_aLeaderNeverOverwritesItsLog() {
         let cluster = TestCluster(voters: 3, logs: [[1, 1, 2], [1, 1, 1, 1], [1]])
-        cluster.elect(1)
-        let before = cluster[1].disk.entries.prefix(3).map(\.term.rawValue)
+        let before = cluster[1].disk.entries
+        #expect(before.map(\.term.rawValue) == [1, 1, 2])
 
+        cluster.elect(1)
         cluster.tick(times: 5)
-        #expect(before == [1, 1, 2])
-        #expect(cluster[1].disk.entries.prefix(3).map(\.term.rawValue) == before)
+        #expect(cluster.leaders == [1])
+        #expect(Array(cluster[1].disk.entries.prefix(3)) == before)
         #expect(cluster[1].disk.truncations == 0)
         #expect(cluster[2].disk.truncations == 1)
     }
@@ -111,13 +112,15 @@ import Testing
     /// section 8.
     @Test(arguments: [1, 3, 5]) func p8_aLeaderBeginsItsTermWithAnEmptyEntry(_ voters: Int) {
         let cluster = TestCluster(voters: voters)
-        for _ in 0..<3 {
+        // A single voter stays the leader, so it has only one election.
+        let leaders: [UInt64] = if voters == 1 { [1] } else { [1, 2, 1] }
+        for leader in leaders {
             let before = cluster[1].raft.lastIndex
-            let leader = UInt64(cluster.leaders.first == 1 && voters > 1 ? 2 : 1)
             for node in cluster.nodes { node.raft.forgetLeader() }
             cluster.elect(leader)
 
-            guard cluster.leaders == [leader], cluster[leader].raft.lastIndex > before else { continue }
+            #expect(cluster.leaders == [leader])
+            #expect(cluster[leader].raft.lastIndex == before.advanced(by: 1))
             let entry = cluster[leader].disk.entry(at: before.advanced(by: 1))
             #expect(entry?.payload.isEmpty == true)
             #expect(entry?.kind == .normal)

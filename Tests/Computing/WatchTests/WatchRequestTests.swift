@@ -53,7 +53,9 @@ import Testing
 
     @Test(arguments: [("b", "b"), ("b", "a"), ("", "")] as [(Bytes, Bytes)])
     func emptyRange(key: Bytes, end: Bytes) throws {
-        let stream = TestStream(TestHub(store).hub)
+        let test = TestHub(store)
+        defer { withExtendedLifetime(test) {} }
+        let stream = TestStream(test.hub)
         stream.create(key, end: end)
 
         let response = try #require(stream.read().first)
@@ -213,7 +215,9 @@ import Testing
     }
 
     @Test func refused() throws {
-        let stream = TestStream(TestHub(store).hub)
+        let test = TestHub(store)
+        defer { withExtendedLifetime(test) {} }
+        let stream = TestStream(test.hub)
         #expect(stream.stream.refuse(reason: "etcdserver: permission denied") == .accepted)
         let response = try #require(stream.read().first)
         #expect(response.created)
@@ -290,7 +294,9 @@ import Testing
         var configuration = WatchConfiguration()
         configuration.streamWatchersMax = 2
         configuration.stalledRepliesMax = 5
-        let stream = TestStream(TestHub(store, configuration).hub)
+        let test = TestHub(store, configuration)
+        defer { withExtendedLifetime(test) {} }
+        let stream = TestStream(test.hub)
 
         for _ in 0..<3 { stream.create("a") }
         let responses = stream.read()

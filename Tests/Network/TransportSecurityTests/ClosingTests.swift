@@ -50,6 +50,7 @@ import Testing
 
     @Test(arguments: TLSVersion.allCases) func halfClosure(version: TLSVersion) throws {
         let pair = try TransferTests.connected(version: version, halfClosure: true)
+        try pair.client.channel.pipeline.syncOperations.addHandler(HalfClosingSocket(), position: .first)
         pair.client.channel.write(ByteBuffer(string: "question"), promise: nil)
         pair.client.channel.close(mode: .output, promise: nil)
 
@@ -63,9 +64,13 @@ import Testing
         #expect(pair.server.isOpen)
 
         pair.server.channel.writeAndFlush(ByteBuffer(string: "answer"), promise: nil)
-        let answer = try pair.server.takeOutput()
-        #expect(answer.readableBytes > 0)
+        try pair.client.receive(pair.server.takeOutput())
+        #expect(String(buffer: pair.client.recorder.bytes) == "answer")
+
         try pair.server.channel.close().wait()
+        try pair.client.receive(pair.server.takeOutput())
+        #expect(!pair.client.isOpen)
+        #expect(pair.client.recorder.errors == [])
         #expect(pair.server.recorder.errors == [])
     }
 
@@ -148,5 +153,15 @@ import Testing
 
         pair.client.finish()
         #expect(throws: (any Error).self) { try promise.futureResult.wait() }
+    }
+}
+
+/// Keeps an `EmbeddedChannel` readable after its output is closed. On its own, that channel closes both directions.
+private final class HalfClosingSocket: ChannelOutboundHandler {
+    typealias OutboundIn = ByteBuffer
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        guard mode == .output else { return context.close(mode: mode, promise: promise) }
+        promise?.succeed(())
     }
 }

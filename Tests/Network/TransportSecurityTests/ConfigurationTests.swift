@@ -1,5 +1,6 @@
 import Foundation
 import MartletTransportSecurity
+import NIOCore
 import Testing
 
 /// TLS settings that are accepted, and the errors for those that are not.
@@ -138,5 +139,17 @@ import Testing
         try files.write(files.server.certificatePEM + files.authority.certificatePEM, "server.pem")
         let pair = try PeerVerificationTests.run(files.serverConfiguration(), files.clientConfiguration())
         PeerVerificationTests.expectAccepted(pair)
+
+        // TLS 1.2 sends certificates unencrypted, so the CA's certificate is visible in the server's first response.
+        var server = files.serverConfiguration()
+        server.maximumVersion = .tls12
+        let observed = try Pair(server, files.clientConfiguration())
+        try observed.server.receive(observed.client.takeOutput())
+        let response = Data(try observed.server.takeOutput().readableBytesView)
+
+        let lines = String(decoding: files.authority.certificatePEM, as: UTF8.self).split(separator: "\n")
+        let base64: String = lines.filter { !$0.hasPrefix("-----") }.joined()
+        let authority = try #require(Data(base64Encoded: base64))
+        #expect(response.range(of: authority) != nil)
     }
 }

@@ -100,8 +100,8 @@ import Testing
     }
 
     /// A conversation with damaged ciphertext: bits change, and bytes are lost, repeated, inserted or cut off. In all
-    /// cases the received data is a prefix of the sent data, and a side that closes the connection reports exactly one
-    /// error.
+    /// cases the received data is a prefix of the sent data, and a side reports at most one error, which closes its
+    /// connection.
     @Test(arguments: 0..<300 as Range<UInt64>) func mutatedCiphertext(seed: UInt64) throws {
         var generator = SeededNumbers(seed: seed)
         let files = FuzzFiles.shared
@@ -113,8 +113,9 @@ import Testing
         pair.client.channel.writeAndFlush(ByteBuffer(bytes: sent[0]), promise: nil)
         pair.server.channel.writeAndFlush(ByteBuffer(bytes: sent[1]), promise: nil)
 
-        // Some seeds damage the handshake, and others the records after it.
-        var untouched = Int.random(in: 0...(seed % 2 == 0 ? 3000 : 60_000), using: &generator)
+        // Some seeds damage the handshake, and others the records after it, in each version.
+        let damagesHandshake = (seed / 2).isMultiple(of: 2)
+        var untouched = Int.random(in: 0...(damagesHandshake ? 3000 : 60_000), using: &generator)
         for _ in 0..<200 {
             var moved = false
             for (from, to) in [(pair.client, pair.server), (pair.server, pair.client)] {

@@ -76,7 +76,10 @@ struct StreamTests {
 
         probe.write(id, [], end: true)
         #expect(probe.answers[id]?.messages == [text("500000")])
-        probe.write(probe.open("/test.T/Echo", body: frame([1])), [])
+
+        let next = probe.call("/test.T/Echo", [1])
+        #expect(next.status == 0)
+        #expect(next.messages == [[1]])
     }
 
     // MARK: Flow control

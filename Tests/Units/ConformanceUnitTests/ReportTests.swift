@@ -1,4 +1,5 @@
 import Foundation
+import FoundationXML
 import MartletRepository
 import Testing
 
@@ -48,6 +49,10 @@ extension ConformanceUnitTests {
             let text = makeReport().text(.junit)
             #expect(text.contains("tests=\"4\" failures=\"1\" skipped=\"2\""))
             #expect(text.contains("a &lt; b &amp; &quot;c&quot; | d"))
+
+            let parser = XMLParser(data: Data(text.utf8))
+            #expect(parser.parse())
+            #expect(parser.parserError == nil)
         }
 
         @Test("the matrix shows every case and every reason")

@@ -5,7 +5,7 @@ import Testing
 /// Compares `Package.swift`, as SwiftPM evaluates it, with the sources.
 @Suite struct PackageManifestTests {
     private static let modulesOfToolchain: Set = [
-        "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Synchronization", "Testing",
+        "Dispatch", "Foundation", "FoundationEssentials", "FoundationXML", "Glibc", "Synchronization", "Testing",
     ]
     private static let manifest = Result { try Manifest.evaluate() }
 

@@ -54,11 +54,10 @@ extension ResourceCodecTests {
                 // The reader skips an empty document.
                 if value == .null { continue }
                 let yaml = YAMLWriter.text(of: value)
-                let read = try? YAMLDocument.single(yaml).value
-                #expect(read == value, "seed \(seed):\n\(yaml)")
+                #expect(try YAMLDocument.single(yaml).value == value, "seed \(seed):\n\(yaml)")
 
                 // The YAML reader also reads JSON.
-                if let json = try? YAMLDocument.single(value.prettyPrinted).value { #expect(json == value) }
+                #expect(try YAMLDocument.single(value.prettyPrinted).value == value)
             }
         }
 

@@ -1,6 +1,7 @@
 import Foundation
 import MartletClient
 import MartletEtcdAPI
+import MartletServerProcesses
 import MartletTestSupport
 import Testing
 
@@ -43,8 +44,11 @@ extension ClusterTests {
                 #expect(Set(statuses.map(\.header.memberID)) == Set(lists[0].map(\.id)))
 
                 try await cluster.waitUntilEqual()
-                let health = try await cluster[1].etcdctlOutput("endpoint health --cluster")
-                #expect(health.split(separator: "\n").count { $0.contains("is healthy") } == 3 || health.isEmpty)
+                let health = try await cluster[1].etcdctl("endpoint health --cluster")
+                // Some versions of etcdctl print the result to standard error.
+                let lines = (health.output + health.errors).split(separator: "\n")
+                #expect(health.exitStatus == 0, "\(lines)")
+                #expect(lines.count { $0.contains("is healthy") } == 3, "\(lines)")
             }
         }
 

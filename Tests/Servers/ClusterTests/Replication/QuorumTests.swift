@@ -134,6 +134,14 @@ extension ClusterTests {
                 try await eventually("the old leader follows") { try await leader.localValue("k") == "after" }
                 #expect(try await leader.client.get("k").kvs.first?.modRevision == revision)
                 try await cluster.waitUntilEqual()
+
+                // The write that failed may still be committed, but only once, and then on every member.
+                let inDoubt = try await leader.client.get("in doubt").kvs
+                if let written = inDoubt.first {
+                    #expect(written.version == 1)
+                    #expect(written.modRevision > revision)
+                    for member in followers { #expect(try await member.client.get("in doubt").kvs == inDoubt) }
+                }
                 await stale.close()
             }
         }

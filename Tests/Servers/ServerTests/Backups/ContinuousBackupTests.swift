@@ -132,7 +132,9 @@ extension ServerTests {
                 for server in members.servers { try server.launch(serverFlags + ["--backup-changes-interval=1s"]) }
                 try await waitForBackup(of: 1, in: place)
 
-                let leading = members.servers.firstIndex { $0.logText.contains("beginning a chain") } ?? 0
+                func chainOwner() -> Int? { members.servers.firstIndex { $0.logText.contains("beginning a chain") } }
+                try await eventually("the leader has logged its chain") { chainOwner() != nil }
+                let leading = try #require(chainOwner())
                 let leader = members.servers[leading]
                 let follower = members.servers[(leading + 1) % 3]
                 try await follower.waitUntilServing()

@@ -124,11 +124,16 @@ extension ServerTests {
 
                 let line = #"{"name":"YQ=="}"#
                 let count = #"{"key":"YS8=","range_end":"YTA=","count_only":true}"#
-                try await onThread {
-                    let socket = try RawSocket(port: server.clientPort)
+                do {
+                    // The socket closes at the end of this block.
+                    let socket = try await onThread { try RawSocket(port: server.clientPort) }
+                    defer { withExtendedLifetime(socket) {} }
                     let head = "POST /v3/lock/lock HTTP/1.1\r\nHost: a\r\nContent-Length: \(line.utf8.count)\r\n\r\n"
-                    try socket.send(Array((head + line).utf8))
-                    Thread.sleep(forTimeInterval: 0.2)
+                    try await onThread { try socket.send(Array((head + line).utf8)) }
+
+                    try await eventually("the waiting client has a key") {
+                        try await post(server, "/v3/kv/range", count).body.contains(#""count":"2""#)
+                    }
                 }
 
                 try await eventually("one key is left") {

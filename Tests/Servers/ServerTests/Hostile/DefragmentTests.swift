@@ -9,9 +9,10 @@ import Testing
 extension ServerTests {
     /// Tests that defragment returns disk space while the server continues to work, even during other events.
     @Suite("defragment") struct Defragment {
-        private static func storeBytes(_ server: TestServer) -> Int64 {
+        private static func storeBytes(_ server: TestServer) throws -> Int64 {
             var about = stat()
-            guard stat(server.folder.path("data/store/data.mdb"), &about) == 0 else { return -1 }
+            let path = server.folder.path("data/member/snap/db")
+            guard stat(path, &about) == 0 else { throw TestFailure("\(path) is missing") }
             return Int64(about.st_blocks) * 512
         }
 
@@ -37,7 +38,7 @@ extension ServerTests {
                     return small.dbSizeInUse < 2_000_000 && small.dbSize < 3_000_000
                 }
 
-                #expect(Self.storeBytes(server) < 3_000_000)
+                #expect(try Self.storeBytes(server) < 3_000_000)
                 let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
                 let line = page.split(separator: "\n").first { $0.hasPrefix("etcd_mvcc_db_total_size_in_bytes ") }
                 let told = try #require(line?.split(separator: " ").last.flatMap { Double($0) })

@@ -108,7 +108,8 @@ extension ServerTests {
                 let own = try FreePorts.next()
                 let taken = server.clientPort
                 let folder = try TestDirectory("in-use")
-                let others = (1...4).map { "m\($0)=http://localhost:\(20_000 + $0)" }.joined(separator: ",")
+                let unused = try FreePorts.next(4)
+                let others = (0..<4).map { "m\($0 + 1)=http://localhost:\(unused + $0)" }.joined(separator: ",")
                 let second = try TestServer(
                     .martlet, folder: folder, clientPort: own, peerPort: taken,
                     arguments: [

@@ -100,11 +100,12 @@ import Testing
     @Test(
         "An error in the file is reported in one line",
         arguments: [
-            ("name: [", ""), ("- name", "not a mapping of flags"),
+            ("name: [", "did not find expected node content"), ("- name", "not a mapping of flags"),
             ("max-txn-ops: many", "max-txn-ops: must be a whole number"),
             ("client-transport-security: foo", "client-transport-security: not a mapping of settings"),
             ("peer-transport-security: [a]", "peer-transport-security: not a mapping of settings"),
-            ("proxy: 'on'", "there is no proxy"), ("name: {a: b}", "name: not a single value"), ("name: \"\\q\"", ""),
+            ("proxy: 'on'", "there is no proxy"), ("name: {a: b}", "name: not a single value"),
+            ("name: \"\\q\"", "line 1: found unknown escape character"),
             ("max-txn-ops: 1.5", "must be a whole number"),
             (
                 "client-transport-security:\n  client-cert-aut: true",
@@ -255,6 +256,7 @@ import Testing
 
     @Test("The error for a missing file has its name")
     func missing() {
-        #expect(throws: ConfigurationError.self) { try ConfigurationFile.read("/no/such/file") }
+        let error = #expect(throws: ConfigurationError.self) { try ConfigurationFile.read("/no/such/file") }
+        #expect(error?.description == "/no/such/file: No such file or directory")
     }
 }
