@@ -1,4 +1,4 @@
-# The commands of the project. README.md and CONTRIBUTING.md describe them.
+# The commands of the project. `make help` lists them, and CONTRIBUTING.md has the details.
 
 PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs python3
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
@@ -78,6 +78,10 @@ RUN_BUILD := $(if $(OPTIMISED),build,dev-build)
 run: $(RUN_BUILD)
 	@./scripts/start $(RUN_FROM)
 
+.PHONY: help
+help:
+	@cat scripts/make-help.txt
+
 .PHONY: dev-build
 dev-build: libraries
 	$(call programs,dev,martlet martletctl)
@@ -126,9 +130,10 @@ image: build
 	@./packaging/image $(SCRATCH)/packages $(ARCH)
 
 # All files of a download, and their checksums, in .build/download. ARCHES=amd64 leaves the cross build out.
+# DOWNLOAD_URL=URL and IMAGE=REGISTRY/NAME tell install.sh and the chart where the release will be published.
 ARCHES := amd64 arm64
 .PHONY: release
-release: libraries
+release: libraries site
 	./packaging/pin-dependencies
 	for arch in $(ARCHES); do $(MAKE) --no-print-directory package image ARCH=$$arch || exit; done
 	@$(MAKE) --no-print-directory package-conformance
