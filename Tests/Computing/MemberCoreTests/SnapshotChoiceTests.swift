@@ -56,6 +56,14 @@ import Testing
         #expect(follower.store?.currentRevision == Int64(writes) + 1)
     }
 
+    @Test("The store's size is current between two ticks") func currentSize() throws {
+        world.put(leader, "k", Bytes([UInt8](repeating: 7, count: 1000)))
+        try world.run()
+
+        let choice = try #require(leader.core).replica.history.choice
+        #expect(choice.storeBytes() == leader.store?.numbers().liveBytes)
+    }
+
     @Test("A leader that was started during the absence knows the size of its old log") func restartedLeader() throws {
         world.crash(follower)
         try write(count: 60)

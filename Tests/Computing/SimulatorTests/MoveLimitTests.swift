@@ -55,6 +55,20 @@ import Testing
         try cluster.expect([leader, peer, old], keep: revision)
     }
 
+    @Test func aMoverThatTheLeaderHasNotHeardYetGetsAFloor() throws {
+        let new = copyDisk()
+        let replica = try #require(leader.driver).core.replica
+        try cluster.pass(seconds: 3)
+        cluster.hand(leader, .unreachable(old.id))
+        let before = replica.lastIndex
+
+        cluster.propose(.update(new.id, peerURLs: new.peerURLs), at: leader)
+        try cluster.wait("the first entry") { replica.lastIndex > before }
+        try cluster.launch([new])
+
+        #expect(replica.lastIndex == before.advanced(by: 3), "the floor, its record, and the move")
+    }
+
     @Test func aPeerWhoseLogLacksTheMoveIsElected() throws {
         let new = copyDisk()
         cluster.leaveOut([peer])
@@ -120,7 +134,7 @@ import Testing
 
         // The leader's next message to the peer would announce the commit.
         let replica = try #require(leader.driver).core.replica
-        let entries = if hasFloor { 3 } else { 1 }
+        let entries = if hasFloor { 3 } else { 2 }
         try cluster.pass(seconds: 3)
         cluster.hand(leader, .unreachable(old.id))
         let moveIndex = replica.lastIndex.advanced(by: entries)
