@@ -114,7 +114,7 @@ package struct UndeleteReport {
                 "The deletion of \(scope.title) began after revision \(revision). The source "
                 + "lacks the changes in between."
         case .named:
-            return "What is missing of \(scope.title) comes from the moment that you named."
+            return "Missing objects of \(scope.title) return as they were at the moment that you named."
         }
     }
 

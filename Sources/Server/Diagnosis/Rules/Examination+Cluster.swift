@@ -114,7 +114,7 @@ extension Examination {
         if member.isStoreOnly { return "run martletctl invite --store-only on a server" }
         if isSetUp { return "run martletctl invite --replace \(member.title) on another host" }
         return hasOwnAuthority
-            ? "replace it with martletctl invite --replace (martletctl member replace without the package)"
+            ? "replace it with martletctl invite --replace (martletctl member replace on hosts without setup)"
             : "run martletctl member remove \(member.id), and add it again with martletctl member add"
     }
 
