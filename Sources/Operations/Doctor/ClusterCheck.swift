@@ -100,10 +100,10 @@ package struct ClusterCheck {
     }
 
     private func judge(_ fetched: FetchedReport) async -> Verdict {
-        var cluster = OwnCertificate(global)?.left(outOf: fetched.cluster) ?? fetched.cluster
-        for index in cluster.members.indices {
-            await cluster.members[index].report?.addFieldManagers(through: fetched.client)
-        }
+        let certificate = OwnCertificate(global)
+        var cluster = certificate?.left(outOf: fetched.cluster) ?? fetched.cluster
+        var managers = FieldManagers(client: fetched.client)
+        for index in cluster.members.indices { await managers.add(to: &cluster.members[index].report) }
 
         // A container often cannot connect to its own published ports, although the servers can.
         var dialled = cluster
@@ -117,7 +117,7 @@ package struct ClusterCheck {
             examination.silentBesideK3s = servers
             examination.checkCluster()
             examination.checkRecordedURLs(failures: addresses.failures, reached: addresses.reached)
-            OwnCertificate(global)?.check(&examination)
+            certificate?.check(&examination)
             return examination.findings
         }
 
@@ -174,7 +174,9 @@ package struct ClusterCheck {
         }
 
         let store = ObjectStore(client: fetched.client, prefix: "/registry")
-        let k3s = host?.k3s
+        var server: HostFacts?
+        if let host, host.record?.isStoreOnly == false { server = try? HostInspector.files(root: host.root) }
+        let k3s: K3sFacts? = if let server, server.k3s.program != nil { server.k3s } else { host?.k3s }
         try await VolatileCheck(store: store, global: global, host: host, k3s: k3s).run(&verdict)
 
         let hasAPIServer = try await store.hasAPIServer()
@@ -182,11 +184,11 @@ package struct ClusterCheck {
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: fetched.cluster, host: host, k3s: k3s).findings) }
 
-        if let host, host.record?.isStoreOnly == false, let found = try? HostInspector.files(root: host.root) {
-            var servers = ServerCheck(host: found)
+        if let server {
+            var servers = ServerCheck(host: server)
             try await servers.read(through: fetched.client)
             verdict.add(servers.findings)
-            verdict.add(ElectionCheck(host: found, records: servers.records).findings)
+            verdict.add(ElectionCheck(host: server, records: servers.records).findings)
         }
 
         guard scansObjects else { return verdict.skip([ObjectCheck.rule], "whether the objects can be decoded") }

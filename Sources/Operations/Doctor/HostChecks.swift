@@ -55,7 +55,7 @@ struct HostChecks {
     }
 
     private var boot: Finding? {
-        guard let host, host.service.hasUnit else { return nil }
+        guard let host, ServiceSettings.isInstalled(Unit.martlet.rawValue, root: host.root) else { return nil }
         let needsVolatile = k3s?.hasOverride(to: VolatileUse.defaultSocket) == true
         let units = (["martlet"] + (needsVolatile ? ["martlet-volatile"] : [])).filter { !isEnabled($0 + ".service") }
         guard !units.isEmpty else { return nil }

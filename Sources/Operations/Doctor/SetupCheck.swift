@@ -16,7 +16,9 @@ package struct SetupCheck {
                 "this host, which a command is changing")
         }
 
-        if let unfinished = Self.unfinished(own.state.progress) {
+        let files = Result { try HostInspector.files(root: own.root) }
+        let host: HostFacts? = try? files.get()
+        if let unfinished = Self.unfinished((host?.state ?? own.state).progress) {
             // These findings result from the unfinished command, and their remedies would mislead.
             let effects: [Rule] = [.unreachable, .endpointUnreachable] + HostChecks.rules + VolatileCheck.rules
             verdict.findings.removeAll { effects.contains(where: $0.isOf) }
@@ -25,7 +27,6 @@ package struct SetupCheck {
         }
 
         guard own.record != nil else { return }
-        let host: HostFacts? = try? HostInspector.files(root: own.root)
         if let finding = host.flatMap(Self.editedBackups) { verdict.add([finding]) }
         if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.hasLeader) }) {
             // The lost address causes the other findings, whose remedies would mislead, so it comes before them.
@@ -33,7 +34,9 @@ package struct SetupCheck {
                 finding, at: verdict.coverage.hasLeader ? verdict.findings.count { $0.severity == .critical } : 0)
         }
 
-        let isWanted = own.k3s != nil && ServiceSettings.isEnabled(Unit.k3s.rawValue, root: own.root)
+        let isServer = own.record?.isStoreOnly != true
+        let hasK3s = isServer && (host?.k3s ?? own.k3s)?.program != nil
+        let isWanted = hasK3s && ServiceSettings.isEnabled(Unit.k3s.rawValue, root: own.root)
         if isWanted, verdict.coverage.hasLeader, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
             verdict.add([Self.k3sDown])
         }
@@ -44,7 +47,7 @@ package struct SetupCheck {
         }
 
         // A missing key has a finding of its own, with the remedy.
-        if host?.canReadOwnBackups != false, own.record?.isStoreOnly != true, let obstacle { verdict.add([obstacle]) }
+        if host?.canReadOwnBackups != false, isServer, let obstacle = obstacle(in: files) { verdict.add([obstacle]) }
     }
 
     private static func unfinished(_ progress: HostState.Progress) -> Finding? {
@@ -150,9 +153,9 @@ package struct SetupCheck {
     }
 
     /// A finding with the reason why `restore` would refuse on this host; nil if it would not.
-    var obstacle: Finding? {
+    func obstacle(in files: Result<HostFacts, any Error>) -> Finding? {
         do {
-            try HostInspector.filesAndDisks(root: own.root).checkRestore()
+            try HostInspector.addingDisks(to: files.get(), root: own.root).checkRestore()
             return nil
         } catch {
             let reason = "\(error)".split(separator: "\n").map { $0.drop { $0 == " " } }.joined(separator: " ")

@@ -68,7 +68,8 @@ struct VolatileCheck {
         do throws(ClientError) {
             let status = try await client.status()
             var report: MemberReport? = try? await client.consoleReport("member")
-            await report?.addFieldManagers(through: client)
+            var managers = FieldManagers(client: client)
+            await managers.add(to: &report)
             await client.close()
             return (status.errors, report)
         } catch {

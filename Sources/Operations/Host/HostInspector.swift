@@ -102,12 +102,13 @@ package enum HostInspector {
             HostNetwork.addresses(of: $0.value).first
         }
 
-        for file in HostFile.allCases { host.files[file] = try HostFiles.read(root + host.layout.path(file)) }
+        let layout = host.layout
+        for file in HostFile.allCases { host.files[file] = try HostFiles.read(root + layout.path(file)) }
         for file in [HostFile.identity, .recovery, .inheritance, .request] {
             host.keys[file] = try host.files[file].map { try keys(in: $0, of: file.rawValue) }
         }
 
-        for unit in Unit.allCases where ServiceSettings(unit.rawValue, root: root).hasUnit {
+        for unit in Unit.allCases where ServiceSettings.isInstalled(unit.rawValue, root: root) {
             // An agent's unit may also be named k3s.service.
             let role: Unit = unit == .k3s && host.k3s.program == nil ? .k3sAgent : unit
             host.installed.insert(role)
@@ -118,9 +119,10 @@ package enum HostInspector {
         return host
     }
 
-    /// The facts on which a restore's refusals depend, as far as they need neither systemd nor the member.
-    package static func filesAndDisks(root: String = "") throws -> HostFacts {
-        var host = try files(root: root)
+    /// Completes the result of `files` with the other facts on which a restore's refusals depend, as far as they need
+    /// neither systemd nor the member.
+    package static func addingDisks(to files: HostFacts, root: String) -> HostFacts {
+        var host = files
         if root.isEmpty { host.disks = DiskInspector.facts(host.layout) }
         return host
     }
@@ -130,7 +132,8 @@ package enum HostInspector {
         var host = HostFacts()
         host.k3s = (try? K3sInspector.facts(root: root)) ?? K3sFacts()
         host.installation = InstallationInspector.facts(root: root)
-        for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + host.layout.path(file)) }
+        let layout = host.layout
+        for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + layout.path(file)) }
         // A directory that this user cannot enter counts as a store.
         if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFacts() }
         return host
@@ -149,7 +152,7 @@ package enum HostInspector {
 
     /// The private keys in a recovery file. Throws if a line is damaged, because a rewrite would lose it.
     package static func keys(in text: String, of path: String) throws -> [RecoveryFile.Key] {
-        try text.split(whereSeparator: \.isNewline).map(\.trimmed).filter { !$0.isEmpty && !$0.hasPrefix("#") }.map {
+        try Settings.lines(of: text).map(\.trimmed).filter { !$0.isEmpty && !$0.hasPrefix("#") }.map {
             guard let identity = AgeIdentity(text: $0) else {
                 throw CommandError.failure(
                     "\(path) is damaged, or is not a recovery file: use another copy of the recovery file")

@@ -58,11 +58,12 @@ package enum InstallationInspector {
     /// Returns the `martletctl` that belongs to the installed units. The running binary would be the wrong choice,
     /// because it may be a download that is deleted tomorrow.
     private static func installedMartletctl(root: String) -> String? {
-        let words = ["martlet-doctor.service", Unit.martlet.rawValue].flatMap {
-            ServiceSettings($0, root: root).command.prefix(1)
+        for unit in ["martlet-doctor.service", Unit.martlet.rawValue] {
+            guard let binary = ServiceSettings(unit, root: root).command.first, binary.hasPrefix("/") else { continue }
+            let candidate = parentDirectory(of: binary) + "/martletctl"
+            if HostFiles.exists(root + candidate) { return candidate }
         }
-        let candidates = words.filter { $0.hasPrefix("/") }.map { parentDirectory(of: $0) + "/martletctl" }
-        return candidates.first { HostFiles.exists(root + $0) }
+        return nil
     }
 
     /// Returns the paths on the way to a binary, or to the target of its symlink, that another user can write.

@@ -78,13 +78,12 @@ package struct OwnHost {
 
     /// True if one of the endpoints leads to this host's service.
     package func serves(_ endpoints: [String]) -> Bool {
-        let service = self.service
-        var own = service.urls("listen-client-urls") + service.urls("advertise-client-urls")
-        own += service.urls("listen-metrics-urls")
-        if let recorded = record.flatMap({ ServerURL(endpoint: $0.endpoint) }) { own.append(recorded) }
-        return endpoints.compactMap { ServerURL(endpoint: $0) }.contains { url in
-            own.contains { $0.isSameServer(as: url) }
-        }
+        let urls = endpoints.compactMap { ServerURL(endpoint: $0) }
+        func isNamed(_ own: ServerURL) -> Bool { urls.contains(where: own.isSameServer) }
+
+        if let recorded = record.flatMap({ ServerURL(endpoint: $0.endpoint) }), isNamed(recorded) { return true }
+        let flags = ["listen-client-urls", "advertise-client-urls", "listen-metrics-urls"]
+        return flags.flatMap(service.urls).contains(where: isNamed)
     }
 
     /// The variables with which the service reaches its bucket.

@@ -30,14 +30,13 @@ package struct ServiceSettings {
     ///   - root: A prefix for every path; empty except in tests.
     ///   - defaultFiles: The environment files that are read if the unit is not installed.
     init(_ unit: String, root: String, defaultFiles: [String] = []) {
-        let candidates: [String] = Self.unitDirectories.map { "\(root)\($0)/\(unit)" }
-        let main: String? = candidates.first(where: HostFiles.exists)
-        hasUnit = main.map { HostFiles.resolved($0) != "/dev/null" } ?? false
+        let main = Self.file(of: unit, root: root)
+        hasUnit = main != nil
 
         let ownDropIns = [HostFile.k3sDropIn.rawValue, HostFile.k3sDropIn.fallbackPath]
         var paths = hasUnit ? [] : defaultFiles
-        for path in (hasUnit ? [main ?? ""] : []) + Self.dropIns(of: unit, root: root) {
-            for (name, text) in Settings.assignments(in: read(path) ?? "") {
+        for path in [main].compactMap({ $0 }) + Self.dropIns(of: unit, root: root) {
+            for (name, text) in Settings.assignments(in: read(path) ?? "", prefixes: ["Environment", "ExecStart"]) {
                 let value = Self.expandingSpecifiers(text, of: unit)
                 switch name {
                 case "Environment" where value.isEmpty: environment = Settings()
@@ -63,6 +62,18 @@ package struct ServiceSettings {
             if command[index] == flag { return command.dropFirst(index + 1).first }
             return command[index].hasPrefix(flag + "=") ? String(command[index].dropFirst(flag.count + 1)) : nil
         }
+    }
+
+    /// Like `hasUnit`, without reading the unit.
+    package static func isInstalled(_ unit: String, root: String) -> Bool { file(of: unit, root: root) != nil }
+
+    /// The unit's main file; nil if the unit is missing or masked.
+    private static func file(of unit: String, root: String) -> String? {
+        let candidates: [String] = unitDirectories.map { "\(root)\($0)/\(unit)" }
+        guard let main = candidates.first(where: HostFiles.exists), HostFiles.resolved(main) != "/dev/null" else {
+            return nil
+        }
+        return main
     }
 
     /// True if a target or another unit pulls the unit in at boot.
@@ -106,6 +117,8 @@ package struct ServiceSettings {
 
     /// Expands systemd's specifiers. The unit that k3s' installer writes uses `%N` for its own name.
     private static func expandingSpecifiers(_ text: String, of unit: String) -> String {
+        guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
+
         let name = String(unit.prefix { $0 != "." })
         let values: [Character: String] = ["N": name, "p": name, "n": unit, "H": HostNetwork.fullHostName, "%": "%"]
 
@@ -121,7 +134,7 @@ package struct ServiceSettings {
 
     /// A word `$NAME` stands for the words of a variable, and `${NAME}` for its text. Source: systemd.service(5).
     private func expandingVariables(_ word: String) -> [String] {
-        guard word.contains("$") else { return [word] }
+        guard word.utf8.contains(UInt8(ascii: "$")) else { return [word] }
         let variables = self.variables
         if word.hasPrefix("$"), word.dropFirst().allSatisfy({ $0.isLetter || $0.isNumber || $0 == "_" }) {
             return Settings.words((variables[String(word.dropFirst())] ?? "")[...])

@@ -90,15 +90,16 @@ import Testing
         try root.write("/etc/default/martlet", "ETCD_WAL_DIR=/mnt/fast/wal\n")
         try root.write("/etc/rancher/k3s/config.yaml", "cluster-init: true\ndatastore-endpoint: mysql://u:pw@db\n")
         let visit = SetupCheck(OwnHost(root: root.path))
-        #expect(visit.obstacle == nil)
+        func obstacle() -> Finding? { visit.obstacle(in: Result { try HostInspector.files(root: root.path) }) }
+        #expect(obstacle() == nil)
 
         try root.write("/etc/rancher/k3s/config.yaml.d/z.yaml", "datastore-endpoint: mysql://u:pw@db\n")
-        let problem = try #require(visit.obstacle).problem
+        let problem = try #require(obstacle()).problem
         #expect(problem.contains("z.yaml sets datastore-endpoint"))
         #expect(!problem.contains("pw"))
 
         try root.write("/etc/rancher/k3s/config.yaml.d/z.yaml", "a: [\n")
-        #expect(visit.obstacle?.problem.contains("k3s cannot read") == true)
+        #expect(obstacle()?.problem.contains("k3s cannot read") == true)
     }
 
     @Test func theCommandsFollowABackupLocationThatWasEdited() throws {

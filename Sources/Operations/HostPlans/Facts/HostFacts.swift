@@ -11,7 +11,15 @@ package struct HostFacts: Sendable {
     /// The current time, in seconds since 1970.
     package var now: Int64 = 0
     /// The contents of martletctl's files. A missing file has no entry.
-    package var files: [HostFile: String] = [:]
+    package var files: [HostFile: String] = [:] {
+        didSet {
+            if files[.settings] != oldValue[.settings] { fileSettings = Settings(text: files[.settings] ?? "") }
+            if files[.record] != oldValue[.record] { record = files[.record].map { HostRecord(text: $0) } }
+        }
+    }
+    /// Plans consult these two files very often, so they are parsed when `files` changes.
+    private var fileSettings = Settings()
+    package private(set) var record: HostRecord?
     /// The backup keys in each recovery file in `files`.
     package var keys: [HostFile: [RecoveryFile.Key]] = [:]
     /// The contents of the files that the service's settings name, by their paths.
@@ -97,8 +105,6 @@ package struct HostFacts: Sendable {
     /// False for an IP address that is not this host's. A name is not looked up.
     func mayHave(_ address: String) -> Bool { !MemberURL.isNumeric(address) || addresses.contains(address) }
 
-    package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
-
     /// The location to which the member sends its backups; nil unless a command has set up this host.
     package var backupLocation: String? {
         record.map { record in settings[Settings.location].flatMap { $0.isEmpty ? nil : $0 } ?? record.backupLocation }
@@ -114,7 +120,7 @@ package struct HostFacts: Sendable {
     var ownSettings: Settings {
         let backups = Settings(
             unitSettings.values.filter { $0.key.hasPrefix("ETCD_BACKUP_") || $0.key.hasPrefix("AWS_") })
-        return backups.overridden(by: Settings(text: files[.settings] ?? ""))
+        return backups.overridden(by: fileSettings)
     }
 
     /// True if k3s has a configuration file that connects it to Martlet.

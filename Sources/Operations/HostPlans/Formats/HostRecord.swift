@@ -62,10 +62,11 @@ package struct HostRecord: Equatable, Sendable {
     package init() {}
 
     package init(text: String) {
-        for line in text.split(whereSeparator: \.isNewline) {
-            guard let equals = line.firstIndex(of: "="),
-                let field = Self.fields.first(where: { $0.name == line[..<equals] })
-            else { continue }
+        let fields = Self.fields
+        for line in Settings.lines(of: text) {
+            guard !line.hasPrefix("#"), let equals = line.firstIndex(of: "=") else { continue }
+            let name = String(line[..<equals])
+            guard let field = fields.first(where: { $0.name == name }) else { continue }
             self[keyPath: field.value] = String(line[equals...].dropFirst())
         }
     }

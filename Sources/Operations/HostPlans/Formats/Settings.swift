@@ -69,23 +69,46 @@ package struct Settings: Equatable, Sendable {
 
     /// The assignments of a unit or an environment file, with their values as they are written. A backslash at the end
     /// of a line continues it, unless it is escaped. Source: systemd.syntax(7).
-    package static func assignments(in text: String) -> [(name: String, value: String)] {
+    ///
+    /// - Parameter prefixes: The beginnings of the names that are wanted.
+    package static func assignments(in text: String, prefixes: [String] = [""]) -> [(name: String, value: String)] {
         var lines: [String] = []
         var continues = false
-        for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(\.trimmed) {
+        for written in Self.lines(of: text) where !written.hasPrefix("#") {
+            let line = written.trimmed
             if line.hasPrefix("#") || line.hasPrefix(";") { continue }
             let start = continues ? lines.removeLast() + " " : ""
-            let trailingBackslashes = line.reversed().prefix { $0 == "\\" }.count
-            continues = !trailingBackslashes.isMultiple(of: 2)
-            lines.append(start + String(line.dropLast(continues ? 1 : 0)))
+            continues = line.hasSuffix("\\") && !line.reversed().prefix { $0 == "\\" }.count.isMultiple(of: 2)
+            lines.append(start + line)
+            if continues { lines[lines.count - 1].removeLast() }
         }
 
         return lines.compactMap { line in
-            name(inLine: line[...]).map { ($0, line.drop { $0 != "=" }.dropFirst().trimmed) }
+            guard prefixes.contains(where: line.trimmed.hasPrefix), let name = name(inLine: line[...]) else {
+                return nil
+            }
+            return (name, line.drop { $0 != "=" }.dropFirst().trimmed)
         }
     }
 
+    /// All lines, including empty ones. This module is not optimised, and `split` would take several times as long.
+    package static func lines(of text: String) -> [String] {
+        var lines: [String] = []
+        var line = ""
+        for character in text {
+            if character.isNewline {
+                lines.append(line)
+                line = ""
+            } else {
+                line.append(character)
+            }
+        }
+        return lines + [line]
+    }
+
     private static func withoutBackslashes(_ text: String) -> String {
+        guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
+
         var isEscaped = false
         return text.filter {
             isEscaped = !isEscaped && $0 == "\\"

@@ -24,6 +24,10 @@ extension FlagScan {
         guard let record = host.record else { return [:] }
         if access(host.root + record.identityFile, R_OK) == 0 { addDefault("--identity", record.identityFile, flags) }
 
+        // Finding the location means reading the service's settings, which most commands can do without.
+        let takesSource = ["--from", "--backups"].contains { flags[$0] != nil || value($0) != nil }
+        guard takesSource || !words.isEmpty || Self.commandsWithLocation.contains(command) else { return [:] }
+
         let location = host.backupLocation
         guard !location.isEmpty else { return [:] }
         let hasNoArguments = words.isEmpty && tail.count < 2
