@@ -97,7 +97,7 @@ enum ClusterWorkloads {
             let metric = CompareMetric(name: "CPU of the load generator per call", unit: "us", isBetterLower: true)
             figures.append((metric, own.value))
         }
-        return figures + report.writtenFigures
+        return figures
     }
 
     private static func put(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {

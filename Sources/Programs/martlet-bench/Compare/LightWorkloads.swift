@@ -55,8 +55,7 @@ enum LightWorkloads {
     private static func figures(_ report: BenchReport) throws(CommandError) -> [(CompareMetric, Double)] {
         let figures = CompareWorkloads.figures(try CompareWorkloads.checked(report))
         guard let use = report.server else { return figures }
-        let sleepsPerCall = Double(use.after.sleeps - use.before.sleeps) / Double(max(1, report.result.calls))
-        return figures + [(sleeps, sleepsPerCall)] + report.writtenFigures
+        return figures + [(sleeps, Double(use.after.sleeps - use.before.sleeps) / Double(max(1, report.result.calls)))]
     }
 
     /// Measures the disk's share of a put's latency: a small overwrite in a file, followed by a sync.

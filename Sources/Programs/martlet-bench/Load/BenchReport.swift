@@ -55,13 +55,6 @@ struct BenchReport: Sendable {
         return server.cpuMicroseconds / Double(result.calls)
     }
 
-    /// The servers' bytes to disk for each call; empty if the servers are unknown.
-    var writtenFigures: [(CompareMetric, Double)] {
-        guard let server, result.calls > 0 else { return [] }
-        let metric = CompareMetric(name: "written to disk per call", unit: "B", isBetterLower: true)
-        return [(metric, Double(server.after.writtenBytes - server.before.writtenBytes) / Double(result.calls))]
-    }
-
     /// All operations in one histogram.
     var overall: Histogram {
         var histogram = Histogram()

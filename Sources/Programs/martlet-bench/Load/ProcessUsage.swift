@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
 
-/// The CPU time, memory and writes of a process, from `/proc`.
+/// The CPU time and memory of a process, from `/proc`.
 struct ProcessUsage: Sendable, Equatable {
     /// Processor time in user and system mode since the process began, microseconds.
     var cpuMicroseconds: Double
@@ -13,8 +13,6 @@ struct ProcessUsage: Sendable, Equatable {
     var residentPeakBytes: Int
     /// Memory without a file behind it, bytes: heap and stacks. A mapped store file does not count.
     var anonymousBytes: Int
-    /// The bytes that the process has sent to disks, without the file system's journal; 0 if they cannot be read.
-    var writtenBytes: Int
 
     /// Reads the usage of the process `pid`; nil when there is none or `/proc` cannot be read.
     init?(pid: Int32) {
@@ -34,8 +32,6 @@ struct ProcessUsage: Sendable, Equatable {
         let rollup = Self.file("/proc/\(pid)/smaps_rollup") ?? ""
         let anonymous = Self.number("Anonymous", in: rollup)
         anonymousBytes = (anonymous > 0 ? anonymous : Self.number("RssAnon", in: status)) * 1024
-
-        writtenBytes = Self.number("write_bytes", in: Self.file("/proc/\(pid)/io") ?? "")
     }
 
     /// The sum over several processes; nil when one of them cannot be read.
@@ -48,7 +44,6 @@ struct ProcessUsage: Sendable, Equatable {
             total.residentBytes += usage.residentBytes
             total.residentPeakBytes += usage.residentPeakBytes
             total.anonymousBytes += usage.anonymousBytes
-            total.writtenBytes += usage.writtenBytes
         }
         self = total
     }
