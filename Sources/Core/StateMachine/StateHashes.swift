@@ -62,9 +62,20 @@ package final class StateHashes: Sendable {
 
     /// The current hashes, in ascending order of index.
     package var marks: [StateHashMark] {
-        let all = rings.withLock { $0.flatMap(\.marks) }.sorted { $0.index < $1.index }
+        var all: [StateHashMark] = []
+        all.reserveCapacity(Self.marksMax)
 
-        // An index can be in several rings, but is returned once.
-        return all.enumerated().filter { $0 == 0 || all[$0 - 1].index != $1.index }.map(\.element)
+        rings.withLock { rings in
+            // The widest ring has the oldest hashes, so in this order nearly every hash belongs at the end.
+            for ring in rings.reversed() {
+                for mark in ring.marks {
+                    let previous = all.lastIndex { $0.index <= mark.index }
+                    // An index can be in several rings, but is returned once.
+                    if let previous, all[previous].index == mark.index { continue }
+                    all.insert(mark, at: previous.map { $0 + 1 } ?? 0)
+                }
+            }
+        }
+        return all
     }
 }

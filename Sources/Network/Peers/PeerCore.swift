@@ -162,8 +162,9 @@ final class PeerCore: Sendable {
             metadata: ["remote-addr": "\(address?.hostAndPort ?? "unknown")", "error": "\(reason)"])
     }
 
-    func noteAccepted(_ who: String, address: SocketAddress?) {
-        reasons.recovered("from \(who) \(address?.ipAddress ?? "")")
+    func noteAccepted(_ member: MemberID, address: SocketAddress?) {
+        if reasons.isEmpty { return }
+        reasons.recovered("from \(member) \(address?.ipAddress ?? "")")
     }
 
     // MARK: Stopping

@@ -99,7 +99,7 @@ final class PeerDispatcher: RPCDispatcher {
                 throw refusal
             }
 
-            core.noteAccepted("\(member)", address: address)
+            core.noteAccepted(member, address: address)
             return member
         } catch {
             if error != PeerProtocol.stopping {
@@ -121,13 +121,10 @@ final class PeerDispatcher: RPCDispatcher {
         guard let certificate = call.connection?.peerIdentity as? PeerCertificate else { return }
         if let keys = core.keys { return try keys.check(certificate, of: member) }
 
-        let owners = core.links.values.filter { link in
-            link.status.urls.contains { text in
-                guard let host = (try? ServerURL(text))?.host else { return false }
-                return certificate.isValid(for: host)
-            }
-        }
-        guard let owner = owners.first, !owners.contains(where: { $0.member == member }) else { return }
+        func isOwner(_ link: PeerLink) -> Bool { link.hosts.contains(where: certificate.isValid) }
+
+        if let link = core.link(member), isOwner(link) { return }
+        guard let owner = core.links.values.first(where: { $0.member != member && isOwner($0) }) else { return }
         throw RPCStatus(
             .permissionDenied,
             "the certificate is that of member \(owner.name), and the caller says that it is \(member)"

@@ -53,6 +53,8 @@ extension PeerLink {
         return status
     }
 
+    var hosts: [String] { shared.withLockedValue { $0.hosts } }
+
     /// Updates the values that `status` returns.
     func note(_ change: (inout PeerStatus) -> Void) { shared.withLockedValue { change(&$0.status) } }
 }

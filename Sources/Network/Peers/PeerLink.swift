@@ -24,6 +24,8 @@ final class PeerLink: @unchecked Sendable {
         /// Bytes in the stream's buffer that cannot be sent because the member does not read.
         var streamBytes = 0
         var status: PeerStatus
+        /// The hosts of the member's URLs.
+        var hosts: [String]
     }
 
     struct Open {
@@ -65,7 +67,8 @@ final class PeerLink: @unchecked Sendable {
         self.urls = urls
         self.eventLoop = eventLoop
         let configuration = core.configuration
-        shared = NIOLockedValueBox(Shared(status: PeerStatus(member: member, urls: urls.map(\.description))))
+        let status = PeerStatus(member: member, urls: urls.map(\.description))
+        shared = NIOLockedValueBox(Shared(status: status, hosts: urls.compactMap(\.host)))
         random = PRNG(seed: configuration.seed ^ member.rawValue)
     }
 
@@ -254,7 +257,10 @@ final class PeerLink: @unchecked Sendable {
         self.urls = urls
         urlIndex = 0
         loans.hastenRedial()
-        note { $0.urls = urls.map(\.description) }
+        shared.withLockedValue { shared in
+            shared.status.urls = urls.map(\.description)
+            shared.hosts = urls.compactMap(\.host)
+        }
 
         switch phase {
         case .open(let open) where open.connection.url.map { !urls.contains($0) } ?? false:

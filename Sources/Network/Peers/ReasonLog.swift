@@ -21,6 +21,9 @@ struct ReasonLog: Sendable {
 
     private let state = NIOLockedValueBox(State())
 
+    /// True if no failure is remembered.
+    var isEmpty: Bool { state.withLockedValue { $0.reasons.isEmpty } }
+
     /// Returns whether to log that `peer` failed with `reason`.
     func shouldLog(_ peer: String, _ reason: String, now: NIODeadline = .now()) -> Bool {
         state.withLockedValue { state in

@@ -26,6 +26,20 @@ package struct MemberHashes: Sendable, Equatable {
     /// The last entry that the member has applied. Every applied entry adds a mark.
     package var appliedIndex: LogIndex { marks.last?.index ?? .zero }
 
+    /// Returns whether both members have the same hash at all shared indexes; nil if they share no index.
+    package func agrees(with other: MemberHashes) -> Bool? {
+        var agrees: Bool?
+        var position = 0
+        for mark in marks {
+            while position < other.marks.count, other.marks[position].index < mark.index { position += 1 }
+            guard position < other.marks.count, other.marks[position].index == mark.index else { continue }
+
+            if other.marks[position].hash != mark.hash { return false }
+            agrees = true
+        }
+        return agrees
+    }
+
     /// Returns nil for malformed bytes.
     package init?(decoding bytes: Bytes) {
         guard let marks = StateHashMark.decode(bytes) else { return nil }

@@ -53,18 +53,17 @@ package struct StateComparison {
     ) -> Findings {
         let state = own.published.withLock { $0 }
         let id = own.identity.memberID
-        let ownMarks = own.hashes.marks
+        let ours = MemberHashes(own.hashes.marks, of: own)
+        let voters = state.table.voters
 
-        hashes[member] = theirs
-        hashes[id] = MemberHashes(ownMarks, of: own)
-        hashes = hashes.filter { id, _ in state.members.contains { $0.id == id } }
+        // `agrees` would overlook a difference among marks that a peer has sent in another order.
+        hashes[member] = MemberHashes(theirs.marks.sorted { $0.index < $1.index }, isCopy: theirs.isCopy)
+        hashes[id] = ours
+        for known in hashes.keys where !state.members.contains(where: { $0.id == known }) { hashes[known] = nil }
 
-        let suspects = judge(voters: state.table.voters, now: now)
+        let suspects = judge(voters: voters, now: now)
         var findings = findings(suspects, state, own: id, isLeader: isLeader)
-        findings.isUnanimous = state.table.voters.allSatisfy { voter in
-            let shared = (hashes[voter]?.marks ?? []).filter { mark in ownMarks.contains { $0.index == mark.index } }
-            return !shared.isEmpty && shared.allSatisfy(ownMarks.contains)
-        }
+        findings.isUnanimous = voters.allSatisfy { hashes[$0]?.agrees(with: ours) == true }
         return findings
     }
 
@@ -72,6 +71,8 @@ package struct StateComparison {
         _ suspects: [StateSuspect], _ state: PublishedState, own: MemberID, isLeader: Bool
     ) -> Findings {
         var findings = Findings()
+        if suspects.isEmpty, logged.isEmpty { return findings }
+
         findings.news = suspects.filter { (isLeader || $0.member == own) && !logged.contains($0.member) }
         logged.formUnion(findings.news.map(\.member))
         logged.formIntersection(suspects.map(\.member))
@@ -89,6 +90,15 @@ package struct StateComparison {
     /// Members that differ as of now. A difference without a majority is judged once all voters have been heard, or
     /// after `patienceNanoseconds`.
     private mutating func judge(voters: [MemberID], now: UInt64) -> [StateSuspect] {
+        // Nearly every probe finds no difference, and then no votes need to be counted.
+        let hasDifference = hashes.contains { one in
+            hashes.contains { other in one.key < other.key && one.value.agrees(with: other.value) == false }
+        }
+        guard hasDifference else {
+            undecidedSince = nil
+            return []
+        }
+
         let marks = hashes.marks
         let copies = hashes.copies
         let (suspects, isDecided) = StateSuspect.among(marks, voters: voters, copies: copies, waitsForAll: true)

@@ -37,6 +37,18 @@ import Testing
         #expect(hear(&comparison, difference: 1) == [other, TurnFixture.member])
     }
 
+    @Test("A difference is found even if the peer's marks are out of order")
+    func unorderedMarks() throws {
+        let own = try #require(fixture.stateMachine.hashes.marks.last)
+        let marks = [StateHashMark(index: LogIndex(1000), hash: 0), StateHashMark(index: own.index, hash: ~own.hash)]
+        var comparison = StateComparison()
+
+        let findings = comparison.hear(
+            StateHashMark.encode(marks), from: other, at: fixture.stateMachine, isLeader: true, now: 0)
+
+        #expect(findings.accused.map(\.member) == [other, TurnFixture.member])
+    }
+
     @Test("Marks can be decoded, and other bytes are rejected")
     func codec() {
         let marks = (1...3).map { StateHashMark(index: LogIndex($0), hash: UInt32($0) << 30) }
