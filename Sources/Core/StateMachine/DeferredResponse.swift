@@ -97,6 +97,9 @@ struct ResponseBuilder {
 
     /// Adds `size` bytes of encoded fields.
     private mutating func append(size: Int, _ write: (inout ProtoWriter) -> Void) {
+        // The response to a compare-and-swap then needs one allocation, and not one for each field.
+        if fields.isEmpty { fields.reserveCapacity(72) }
+
         let start = fields.count
         fields.append(contentsOf: repeatElement(0, count: size))
         fields.withUnsafeMutableBytes { bytes in
@@ -160,10 +163,10 @@ struct ResponseBuilder {
         header: ResponseHeader, pin: (Int64) throws(E) -> HistoryPin
     ) throws(E) -> ApplyOutcome {
         let size = ProtoSize.message(1, header)
-        let whole = Bytes(count: size + fields.count) { buffer in
-            var writer = ProtoWriter(buffer)
+        fields.insert(contentsOf: repeatElement(0, count: size), at: 0)
+        fields.withUnsafeMutableBytes { bytes in
+            var writer = ProtoWriter(UnsafeMutableRawBufferPointer(rebasing: bytes[..<size]))
             writer.message(1, header)
-            fields.withUnsafeBytes { writer.raw($0) }
             writer.finish()
         }
 
@@ -176,7 +179,7 @@ struct ResponseBuilder {
             }
         }
 
-        if marks.isEmpty { return .response(whole) }
-        return .deferred(DeferredResponse(fields: whole.array, marks: marks, pin: try pin(oldest)))
+        if marks.isEmpty { return .response(Bytes(fields)) }
+        return .deferred(DeferredResponse(fields: fields, marks: marks, pin: try pin(oldest)))
     }
 }

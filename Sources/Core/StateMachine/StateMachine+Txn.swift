@@ -112,26 +112,33 @@ extension StateMachine {
 extension TxnRequestView {
     /// True if any branch, including those of nested transactions, has a put or a delete.
     fileprivate var mayWrite: Bool {
-        (success + failure).contains { operation in
+        func mayWrite(_ operation: RequestOpView) -> Bool {
             switch operation {
             case .put, .deleteRange: true
             case .txn(let nested): nested.mayWrite
             case .range, .empty: false
             }
         }
+
+        return success.contains(where: mayWrite) || failure.contains(where: mayWrite)
     }
 }
 
 /// The branches that a transaction and its nested transactions take, in the order of execution.
 struct TxnPath {
-    private var branches: [Bool] = []
+    /// The outermost branch is kept apart, so that a transaction without nested ones needs no array.
+    private var outermost: Bool?
+    private var nested: [Bool] = []
     private var position = 0
 
-    mutating func record(_ succeeded: Bool) { branches.append(succeeded) }
+    mutating func record(_ succeeded: Bool) {
+        if outermost == nil { outermost = succeeded } else { nested.append(succeeded) }
+    }
 
     mutating func next() -> Bool {
         defer { position += 1 }
-        return branches[position]
+        if position == 0, let outermost { return outermost }
+        return nested[position - 1]
     }
 
     mutating func rewind() { position = 0 }

@@ -130,7 +130,7 @@ struct ChangedKeys {
 
 extension TxnRequestView {
     /// True if the transaction, with its nested ones, only reads.
-    var isReadOnly: Bool { (success + failure).allSatisfy(\.isReadOnly) }
+    var isReadOnly: Bool { success.allSatisfy(\.isReadOnly) && failure.allSatisfy(\.isReadOnly) }
 
     /// True if all its ranges are serializable.
     var isSerializable: Bool {
