@@ -7,6 +7,7 @@ import MartletHostPlans
 import MartletPrimitives
 package import MartletReports
 package import MartletToolSupport
+import MartletTransport
 import RemoteStore
 
 /// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
@@ -169,7 +170,9 @@ package struct ClusterCheck {
     /// Applies the rules that need the store's keys.
     private func checkKubernetes(_ fetched: FetchedReport, _ verdict: inout Verdict) async throws {
         // On a metrics URL the console refuses at once, while a read would wait for its timeout.
-        if fetched.isFromConsole {
+        let recorded = host?.record.flatMap { Endpoint($0.endpoint) }
+        let isClientURL = fetched.client.configuration.endpoints.allSatisfy { $0.address == recorded?.address }
+        if fetched.isFromConsole, !isClientURL {
             let _: KeyListing? = try await fetched.client.consoleReport("keys?prefix=/registry/ranges/")
         }
 

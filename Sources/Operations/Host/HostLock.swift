@@ -18,11 +18,14 @@ package enum HostLock {
         }
     }
 
-    /// Takes a shared lock, which keeps commands waiting until the process exits. Returns false if a command is
-    /// running.
-    package static func share() -> Bool {
+    /// Runs `body` with a shared lock, which keeps commands waiting. Does nothing if a command is running.
+    package static func sharing(_ body: () async throws -> Void) async rethrows {
         let descriptor = open(HostPath.lock, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        return descriptor >= 0 && flock(descriptor, LOCK_SH | LOCK_NB) == 0
+        guard descriptor >= 0 else { return }
+        defer { close(descriptor) }
+
+        guard flock(descriptor, LOCK_SH | LOCK_NB) == 0 else { return }
+        try await body()
     }
 
     /// True while a command changes this host.

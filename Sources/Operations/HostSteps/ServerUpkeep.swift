@@ -11,8 +11,10 @@ package enum ServerUpkeep {
     /// - Parameter isBeforeStart: True if k3s is about to start. Only a change of its binary is saved then.
     package static func run(isBeforeStart: Bool) async throws {
         // A running host command does this work itself.
-        guard HostLock.share() else { return }
+        try await HostLock.sharing { try await runWithLock(isBeforeStart: isBeforeStart) }
+    }
 
+    private static func runWithLock(isBeforeStart: Bool) async throws {
         let host = try HostInspector.files()
         let isSetUp = host.state.isSetUp && host.state.progress.isSettled
         let k3sUsesStore = host.files[.k3sTLS] != nil && host.k3s.endpoints == [HostRecord().endpoint]

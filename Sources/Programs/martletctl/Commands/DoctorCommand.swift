@@ -4,6 +4,7 @@ import MartletDiagnosis
 import MartletDoctor
 import MartletHost
 import MartletHostPlans
+import MartletHostSteps
 import MartletPrimitives
 import MartletReports
 import MartletToolSupport
@@ -30,6 +31,10 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Accept the findings of these rules; may be repeated.", valueName: "rule,..."))
     var ignore: [String] = []
 
+    /// The timer's unit sets this, because starting a second process would cost more than that command's work.
+    @Flag(help: ArgumentHelp("Do the work of `record-server` first.", visibility: .hidden))
+    var recordServer = false
+
     @OptionGroup var notifications: NotificationOptions
     @OptionGroup var global: GlobalOptions
 
@@ -39,6 +44,11 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         guard walDir.isEmpty || !dataDir.isEmpty else { throw CommandError.badArguments("--wal-dir needs --data-dir") }
         guard dataDir.isEmpty else { return try examineDirectory() }
+
+        if recordServer {
+            // A failure must not prevent the checks.
+            do { try await ServerUpkeep.run(isBeforeStart: false) } catch { Output.error("Error: \(error)") }
+        }
 
         let own = OwnHost()
         let settings = try DoctorSettings(own, isNeeded: notifications.timer || notifications.testMessage)
