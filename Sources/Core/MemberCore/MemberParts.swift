@@ -11,8 +11,8 @@
 // after entry 1 of term 1, the position of the founders' common initial state. A joining member has an empty store and
 // a log that begins at 0, so it must first receive an image: a snapshot of another member's store.
 //
-// Invariant: the backend never holds the effect of an entry that the log has not made durable, because only committed
-// entries are applied and a member commits only what its own log holds.
+// Invariant: the backend never holds the effect of an entry that the log has not made durable. Entries may be applied
+// earlier, so `ReplicaTurn` tells the store how far it may commit.
 
 package import MartletLeasing
 package import MartletMVCC

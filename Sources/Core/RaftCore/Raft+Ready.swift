@@ -12,7 +12,7 @@ extension Raft {
         if hasMessages { return true }
         if owesTermOrVote || log.hasAppends || softState != emittedSoftState { return true }
         if !readStates.isEmpty || !abortedReads.isEmpty || canStartReadRound { return true }
-        return log.hasCommitted(outstandingBytesMax: configuration.applyOutstandingBytesMax)
+        return log.hasCommitted(outstandingBytesMax: configuration.applyOutstandingBytesMax, ahead: appliesAhead)
     }
 
     /// Takes the work the core has for its caller; see `Ready` for what to do with it. Several Readys may be in flight.
@@ -39,7 +39,8 @@ extension Raft {
         if ready.needsAppend {
             log.flights.add(
                 AppendFlights.Flight(
-                    number: ready.number, last: ready.appends.last?.index ?? .zero, hardState: ready.hardState))
+                    number: ready.number, last: ready.appends.last?.index ?? .zero, hardState: ready.hardState,
+                    bytes: ready.appends.reduce(0) { $0 + $1.payload.count + AppendFlights.entryBytes }))
         }
 
         // Votes and acknowledgements promise durable state, so they wait for any append that is in flight.
@@ -53,7 +54,7 @@ extension Raft {
 
         ready.committed = log.takeCommitted(
             batchBytesMax: configuration.applyBatchBytesMax,
-            outstandingBytesMax: configuration.applyOutstandingBytesMax)
+            outstandingBytesMax: configuration.applyOutstandingBytesMax, ahead: appliesAhead)
         ready.readStates = take(&readStates)
         ready.abortedReads = take(&abortedReads)
         return ready
@@ -68,6 +69,7 @@ extension Raft {
             if let hardState = flight.hardState { durableHardState = hardState }
             log.durable = max(log.durable, flight.last)
         }
+        if log.flights.isEmpty { unreportedAppends = 0 }
 
         switch role {
         case .leader: acknowledgeOwnLog()
@@ -97,11 +99,11 @@ extension Raft {
     /// Evicts the oldest applied and durable entries until at most `bytesMax` bytes of entries remain in memory.
     package mutating func evict(keepingBytes bytesMax: Int) { log.evict(keepingBytes: bytesMax) }
 
-    /// Permanently drops the applied entries through `index`. Members that need them get a snapshot. Returns false when
-    /// nothing was dropped (also when log storage could not tell the term at `index`; try again).
+    /// Permanently drops the applied and durable entries through `index`. Members that need them get a snapshot.
+    /// Returns false when nothing was dropped (also when log storage could not tell the term at `index`; try again).
     @discardableResult
     package mutating func compactLog(through index: LogIndex) -> Bool {
-        log.compact(through: min(index, log.applied))
+        log.compact(through: min(index, log.applied, log.durable))
     }
 
     /// Queues a message. A message that promises durable entries or a durable vote waits for the disk. Refusals and a

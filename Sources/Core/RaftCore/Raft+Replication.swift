@@ -164,6 +164,7 @@ extension Raft {
     }
 
     mutating func handleHeartbeatResponse(_ message: Message, position: Int) {
+        handleReport(message.receivedEntry, position: position)
         tracker.progress[at: position].probesPaused = false
         noteOwed(position: position)
         if let round = ReadQueue.decode(message.context) { confirmReadRound(round, position: position) }
@@ -204,11 +205,13 @@ extension Raft {
         }
 
         let previous = message.previousEntry
+        let lastBefore = log.last
         if try log.append(after: previous, message.entries) {
             let last = message.index.advanced(by: message.entries.count)
             log.commit(through: min(message.commit, last))
             if message.context == Message.commitNoticeContext { return }
             send(Message(type: .appendResponse, to: message.from, index: last))
+            reportIfDue(lastBefore: lastBefore)
             return
         }
         if message.index == log.commit { throw .contradictsCommitted(message.index) }
@@ -239,7 +242,7 @@ extension Raft {
         let commit = trustedCommit(message)
         if commit > log.lastIndex { throw .lostDurableEntries(commit: commit, last: log.lastIndex) }
         log.commit(through: commit)
-        send(Message(type: .heartbeatResponse, to: message.from, context: message.context))
+        sendHeartbeatResponse(context: message.context)
     }
 
     /// Responds to the offer of a snapshot. The caller installs a snapshot by restarting the member, so if this member

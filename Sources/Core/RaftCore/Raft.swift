@@ -8,9 +8,9 @@
 // Owner: one thread (the replica's). A `Raft` is neither copied nor shared.
 //
 // Invariants (checked by `checkInvariants()` and, where cheap, at each step):
-//   compacted <= applied <= applying <= min(commit, durable), durable <= appended <= last, commit <= last;
+//   compacted <= applied <= applying <= min(commit, appended), durable <= appended <= last, commit <= last;
 //   term, commit and applied never go back; entries at or before commit never change; a leader only appends;
-//   every entry after applied is in memory.
+//   every entry after applied or durable is in memory.
 //
 // Sources: D. Ongaro and J. Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014
 // ("the paper"); D. Ongaro, "Consensus: Bridging Theory and Practice", 2014 ("the thesis").
@@ -23,6 +23,7 @@ package import MartletPrimitives
 ///
 /// - `Raft+Ready`: `hasReady`, `ready()`, `appendDurable(through:)`, `applied(through:)`, `evict(through:)`,
 ///   `compactLog(through:)`
+/// - `Raft+Ahead`: `storableIndex`
 /// - `Raft+Step`: `tick()`, `step(_:)`
 /// - `Raft+Proposal`: `propose(_:)`, `proposeConfigurationChange(_:kind:payload:)`
 /// - `Raft+Membership`: `applyConfigurationChange(_:)`
@@ -78,6 +79,10 @@ package struct Raft: ~Copyable {
     /// The ticks for which a reserve that has handed over does not campaign, unless it hears a leader. Its successor's
     /// disk may need several election timeouts for the vote.
     var handOverPatienceTicks: Int = 0
+    /// Set by the owner while only durable entries may be applied, whatever `unsyncedBytesMax` allows.
+    package var waitsForDisk = false
+    /// The appends with new entries since this follower's last report, or since its disk was last idle.
+    var unreportedAppends = 0
 
     // Volatile on leaders.
     /// The member to which leadership is being transferred, or `.none`.

@@ -36,6 +36,9 @@ package struct RaftConfiguration: Sendable {
     /// A leader asks for no acknowledgement of an append that only announces the commit index. At light load, that
     /// saves one of the four messages between the leader and a follower for each write.
     package var sendsCommitNotices = false
+    /// While fewer bytes wait for the disk, committed entries are applied before they are durable here. The caller
+    /// must then respect `Raft.storableIndex`. With 0, every entry waits for the disk.
+    package var unsyncedBytesMax = 0
 
     package init(
         id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1, preVote: Bool = true,

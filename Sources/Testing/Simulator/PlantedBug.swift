@@ -129,6 +129,20 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case lendUnasked = "lend-unasked"
     /// A member takes the calls of a proven old machine.
     case admitOldMachine = "admit-old-machine"
+    /// The store commits entries that the member's log has not synced.
+    case storeAhead = "store-ahead"
+    /// The store's limit is the end of the log's file, although a new leader has replaced entries in it.
+    case storeOverwritten = "store-overwritten"
+    /// At a stop, the store commits entries that a full disk has kept out of the log.
+    case storeAllAtStop = "store-all-at-stop"
+    /// A leader takes the report of a received entry for an acknowledgement.
+    case countReceived = "count-received"
+    /// A leader ignores the reports of received entries.
+    case dropReports = "drop-reports"
+    /// A membership change is applied before the member's log has synced it.
+    case changeAhead = "change-ahead"
+    /// A member applies any number of unsynced entries.
+    case unboundedAhead = "unbounded-ahead"
 
     /// The mishap in which the bug does harm.
     var mishap: Simulation.Mishap? {
@@ -210,6 +224,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .forgetLeader: "takes `member update` for a move that its disk has missed"
         case .lendUnasked: "lends an old disk to a peer that knows of the move"
         case .admitOldMachine: "does not shut out an old machine"
+        case .storeAhead: "lets the store's file pass the log"
+        case .storeOverwritten: "stores an entry while the log's file has another one at its index"
+        case .storeAllAtStop: "stores all applied entries at a stop, although the log's disk is full"
+        case .countReceived: "counts unsynced entries for a quorum"
+        case .dropReports: "stops sending to a member whose disk stalls"
+        case .changeAhead: "applies membership changes ahead of the log"
+        case .unboundedAhead: "applies ahead of the log without a limit"
         case .keepLeadership: "does not hand over when the disk stalls or the process stops"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "treats commits that failed on a full disk as done"
@@ -249,6 +270,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .forgetFloor, .ignoreLoggedMove, .trustOldDisk, .keepOldMachine, .lendUnasked, .admitOldMachine: ["mishap"]
         case .fenceMove, .forgetLeader: ["mishap"]
         case .forceAgain: ["durability", "state machine", "leader completeness"]
+        case .storeAhead, .storeOverwritten, .storeAllAtStop, .changeAhead, .unboundedAhead: ["ahead"]
+        case .countReceived: ["durability"]
+        case .dropReports: ["stall"]
         case .keepLeadership: ["failover"]
         case .yieldToEqual, .hastyElections: ["progress"]
         case .reuseTerms: ["divergence"]

@@ -94,6 +94,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var hasStoreOnly = false
 
     // The phases after the first convergence.
+    var stall = StallOptions()
     /// The failure in the phase `failover`; nil without that phase.
     var leaderFailure: Simulation.LeaderFailure?
     /// The time of a sync in the phase `slow disks`; nil without that phase.
@@ -139,6 +140,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
 
         if let bug { adapt(to: bug) }
         if moves { endWithMove(&random) }
+        stall.draw(for: bug, &random)
+        if moves { stall.incident = nil }
         resolveConflicts()
     }
 
@@ -208,6 +211,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
 
         // These phases need a cluster that survives the loss of its leader.
         if memberCount < 3 || changesMembers || hasDamage {
+            stall.incident = nil
             leaderFailure = nil
             slowSyncNanoseconds = nil
         }
@@ -403,7 +407,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             restoresDisks = true
             changesMembers = false
             spareCount = 0
-        case .keepLeadership:
+        case .countReceived, .changeAhead, .unboundedAhead: addUnevenSyncs(exposing: bug)
+        case .keepLeadership, .storeAhead, .storeOverwritten, .dropReports, .storeAllAtStop:
             changesMembers = false
             spareCount = 0
         case .yieldToEqual, .hastyElections:
@@ -468,7 +473,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (hasTokens, "tokens"), (stallsReads, "stalled reads"), (hasStoreOnly, "store-only member"),
             (sparesFlash, "padded log"),
         ]
-        words += switches.filter(\.0).map(\.1)
+        words += switches.filter(\.0).map(\.1) + stall.words
 
         if let mishap { words.append("mishap \(mishap)") }
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

@@ -9,9 +9,9 @@
 //
 // Phases: safety (there may be any fault), majority (the faults end, but a minority stays away: a write must succeed
 // within a time limit), convergence (all members are back and must become equal within a time limit), and in some runs
-// failover (a failed leader is given up in time), slow disks (elections and writes succeed although every sync takes
-// seconds) and restoration (a majority of the disks is replaced by old copies: no two members may serve different data)
-// or a mishap (`Simulation.Mishap`).
+// stall (a member whose log takes no writes serves its clients), failover (a failed leader is given up in time), slow
+// disks (elections and writes succeed although every sync takes seconds) and restoration (a majority of the disks is
+// replaced by old copies: no two members may serve different data) or a mishap (`Simulation.Mishap`).
 //
 // Invariants: this code reads no clock and no random generator without a seed. It never iterates over a dictionary or a
 // set if the order could affect an event.
@@ -56,6 +56,7 @@ package struct SimulationCounters: Sendable, Equatable {
     package var stalls = 0
     package var slowDisks = 0
     package var stalledReads = 0
+    package var servedStalls = 0
     package var slowElections = 0
     package var tornTails = 0
     package var partitions = 0
@@ -136,6 +137,7 @@ package struct SimulationCounters: Sendable, Equatable {
         a.stalls += b.stalls
         a.slowDisks += b.slowDisks
         a.stalledReads += b.stalledReads
+        a.servedStalls += b.servedStalls
         a.slowElections += b.slowElections
         a.tornTails += b.tornTails
         a.partitions += b.partitions

@@ -38,6 +38,7 @@ struct SafetyChecker: Hashable {
             try checkQuorumOfNewCommits(node, nodes)
             try recordCommits(node, nodes)
             try checkApplied(node)
+            try checkOwnLog(node)
         } catch {
             invariantFailed("\(error): \(label)")
         }
@@ -54,6 +55,7 @@ struct SafetyChecker: Hashable {
         for node in nodes {
             try checkLeader(node)
             try checkApplied(node)
+            try checkOwnLog(node)
         }
     }
 
@@ -114,6 +116,20 @@ struct SafetyChecker: Hashable {
             try require(entry.index <= committedMax, "entry \(entry.index) is applied before it is committed")
             let known = committed[Int(entry.index.rawValue) - 1].entry
             try require(known == entry, "different entries are applied at index \(entry.index)")
+        }
+    }
+
+    /// Checks that the log on the member's disk has the store's last entry, and each applied membership change.
+    private func checkOwnLog(_ node: TestNode) throws(Violation) {
+        func isSynced(_ index: LogIndex, _ term: Term) -> Bool {
+            index <= node.disk.compacted.index || node.disk.entry(at: index)?.term == term
+        }
+
+        let stored = node.disk.image.last
+        try require(isSynced(stored.index, stored.term), "a store has entry \(stored.index), which its log lacks")
+
+        for entry in node.applied where entry.kind.changesConfiguration {
+            try require(isSynced(entry.index, entry.term), "change \(entry.index) is applied before its sync")
         }
     }
 

@@ -58,6 +58,7 @@ final class Simulation {
 
         for (position, id) in ids.enumerated() {
             options.id = id
+            options.unsyncedBytesMax = [0, 1000, 1 << 20][random.next(in: 0..<3)]
             let disk = TestDisk()
             if position < voters {
                 // The initial membership is not a log entry. As after a restore from a backup, the log starts after a
@@ -218,7 +219,7 @@ final class Simulation {
     private func housekeep(_ node: TestNode) {
         switch random.next(in: 0..<9) {
         case 0...2: node.persist()
-        case 3...5: node.raft.evict(through: node.disk.image.last.index)
+        case 3...5: node.raft.evict(through: node.image.last.index)
         case 6, 7:
             guard compacts else { return }
             node.persist()

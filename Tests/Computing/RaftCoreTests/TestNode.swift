@@ -128,8 +128,10 @@ final class TestNode {
         check()
     }
 
-    /// Persists the state machine.
-    func persist() { disk.image = image }
+    /// Persists the state machine, unless it is ahead of the log.
+    func persist() {
+        if image.last.index <= raft.storableIndex { disk.image = image }
+    }
 
     /// Does all work that needs no messages from other members.
     func run() {

@@ -44,6 +44,12 @@ groups:
       summary: "{{ $labels.instance }} does not reach {{ $labels.Remote }}"
 - name: martlet-disk
   rules:
+  - alert: MartletDiskStalled
+    expr: martlet_log_stalled{job="martlet"} == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: "the disk of {{ $labels.instance }} does not respond: only the other members store new writes"
   - alert: MartletSlowSync
     expr: histogram_quantile(0.99, sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="martlet"}[5m]))) > 0.1
     for: 10m

@@ -166,11 +166,12 @@ extension Store {
                 deletedBytes: state.deletedBytesAdded)
 
             // Batches end at marks and have at least `markBytesMin` bytes. So if the last mark is closer than that to
-            // the one before it, the new mark replaces it.
+            // the one before it, the new mark replaces it. A mark beyond the limit replaces none, so that a batch
+            // can always end exactly at the limit.
             let count = state.marks.count
             let floor = count >= 2 ? state.marks[count - 2].tailBytes : state.tailBytesPersisted
             let replacesLastMark = count >= 1 && mark.tailBytes - floor < options.markBytesMin
-            if replacesLastMark {
+            if replacesLastMark, index <= persistLimit {
                 state.marks[count - 1] = mark
             } else {
                 state.marks.append(mark)

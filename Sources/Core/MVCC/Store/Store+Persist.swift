@@ -1,9 +1,17 @@
 import DequeModule
-import MartletPrimitives
+package import MartletPrimitives
 import Synchronization
 
 /// Persisting. The backend thread takes batches and reports when they are durable.
 extension Store {
+    /// Keeps the effects of entries after `index` out of all batches, because the member's log lacks these entries. A
+    /// store has no limit before the first call. Later calls must not lower it. Any thread.
+    package func limitPersistence(through index: LogIndex) {
+        persistIndexMax.store(index.rawValue, ordering: .releasing)
+    }
+
+    var persistLimit: LogIndex { LogIndex(persistIndexMax.load(ordering: .acquiring)) }
+
     /// Returns the next batch to persist, or nil if there is none. The batch has the effects of whole entries, up to
     /// about `maxBytes` but of at least one entry, and removals. The caller commits it to the backend and then calls
     /// `persisted`, before it takes another batch. Backend thread.
@@ -37,11 +45,12 @@ extension Store {
     }
 
     /// Chooses the mark at which the batch ends, and moves the meta changes up to it into the batch. The first mark is
-    /// taken even if it exceeds `maxBytes`. Returns nil if no mark waits.
+    /// taken even if it exceeds `maxBytes`. Returns nil if no mark within `persistLimit` waits.
     private func takeMarkAndMeta(_ batch: inout PersistBatch, maxBytes: Int) -> PersistMark? {
         withState { state in
             var chosen: PersistMark?
-            while let mark = state.marks.first, chosen == nil || mark.tailBytes - state.tailBytesPersisted <= maxBytes {
+            while let mark = state.marks.first, mark.appliedIndex <= persistLimit {
+                guard chosen == nil || mark.tailBytes - state.tailBytesPersisted <= maxBytes else { break }
                 chosen = mark
                 state.marks.removeFirst()
             }

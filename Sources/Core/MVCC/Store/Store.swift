@@ -30,6 +30,8 @@ package final class Store: @unchecked Sendable {
     private let publishedRevision: Atomic<Int64>
     private let wantsPrevious = Atomic<Bool>(false)
     let tailIsFull = Atomic<Bool>(false)
+    /// See `limitPersistence`.
+    let persistIndexMax = Atomic<UInt64>(.max)
 
     /// The number of bytes that a version or a meta entry adds to `liveBytes` beside its record: its space in the index
     /// and in the backend's pages.
@@ -107,13 +109,14 @@ package final class Store: @unchecked Sendable {
             StoreNumbers(
                 currentRevision: state.current, compactRevision: state.compact, sweptRevision: state.swept,
                 persistedRevision: state.persisted, appliedIndex: state.appliedIndex,
+                persistableIndex: min(state.appliedIndex, persistLimit),
                 persistedIndex: state.persistedIndex, keys: state.index.totals.liveKeys,
                 versions: state.index.versionCount,
                 liveBytes: state.liveBytes,
                 metaBytes: state.metaBytes,
                 rowBytes: state.index.totals.liveRowBytes, tailBytes: state.tail.bytes,
                 unpersistedBytes: state.unpersistedBytes, pendingDeletions: state.pendingDeletions,
-                wantsCommit: state.persistedIndex < state.commitRequestIndex)
+                commitRequestIndex: state.commitRequestIndex)
         }
     }
 

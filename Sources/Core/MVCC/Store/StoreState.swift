@@ -37,6 +37,8 @@ package struct StoreNumbers: Equatable, Sendable {
     /// All revisions up to this one are persisted.
     package var persistedRevision: Int64
     package var appliedIndex: LogIndex
+    /// The last applied entry that a batch may contain. See `Store.limitPersistence`.
+    package var persistableIndex: LogIndex
     package var persistedIndex: LogIndex
     /// The number of existing keys.
     package var keys: Int
@@ -54,8 +56,11 @@ package struct StoreNumbers: Equatable, Sendable {
     package var unpersistedBytes: Int
     /// Removals that wait for the backend.
     package var pendingDeletions: Int
+    /// The last entry that has asked for a commit.
+    package var commitRequestIndex: LogIndex
+
     /// True while a compaction, or a change of the meta table that is not routine, waits for the backend.
-    package var wantsCommit: Bool
+    package var wantsCommit: Bool { persistedIndex < commitRequestIndex }
 
     /// True if no compaction waits for its sweep. A compaction up to revision 1 has nothing to remove.
     package var isSwept: Bool { compactRevision <= max(sweptRevision, 1) }

@@ -6,6 +6,7 @@
 //
 // Invariant: nothing is reported durable, and no vote or acknowledgement is sent, before the sync that covers it.
 
+package import MartletMVCC
 package import MartletPrimitives
 package import MartletRaftCore
 package import MartletWriteAheadLog
@@ -126,6 +127,14 @@ package struct LogTurn {
         if let first = writer.takeNewFirstIndex() { actions.events.append(.logBegins(at: first)) }
         if let read { actions.read = try writer.prepare(read) }
         read = nil
+    }
+
+    // MARK: Stopping
+
+    /// Lets the store commit all applied entries, unless a full disk has kept some out of the log. Call it after the
+    /// last `write`. The replica has stopped by then, and so cannot report the last syncs to the store.
+    package func release(_ store: Store) {
+        if !isBehind { store.limitPersistence(through: LogIndex(.max)) }
     }
 
     package func close() throws(WALError) {

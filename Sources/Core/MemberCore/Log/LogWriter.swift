@@ -164,7 +164,20 @@ package final class LogWriter {
 
         mutating func add(_ batch: AppendBatch, maySync: Bool) {
             mustSync = mustSync || batch.mustSync && maySync
-            messages.append(contentsOf: batch.messagesAfterAppend)
+
+            // The thousands of acknowledgements of a stall would overflow the queue to the leader.
+            for message in batch.messagesAfterAppend {
+                if let last = messages.last, message.acknowledgesAll(of: last) { messages.removeLast() }
+                messages.append(message)
+            }
         }
+    }
+}
+
+extension Message {
+    /// Returns whether both messages are acknowledgements, and this one makes the earlier one redundant.
+    fileprivate func acknowledgesAll(of earlier: Message) -> Bool {
+        guard type == .appendResponse, earlier.type == .appendResponse else { return false }
+        return to == earlier.to && term == earlier.term && index >= earlier.index
     }
 }

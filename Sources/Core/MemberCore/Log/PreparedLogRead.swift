@@ -2,8 +2,8 @@ package import MartletWriteAheadLog
 
 /// A read of old entries for a member that lags. Any thread may run it, so that no append waits for it.
 ///
-/// The result stays true however late it arrives, because Raft keeps every entry in memory until it is applied, and an
-/// applied entry is never replaced.
+/// The result stays true however late it arrives, because Raft keeps every entry in memory until it is applied and
+/// durable, and such an entry is never replaced.
 package struct PreparedLogRead: Sendable {
     let wanted: LogRead
     let reader: EntryReader

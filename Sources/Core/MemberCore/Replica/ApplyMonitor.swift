@@ -39,7 +39,11 @@ struct ApplyMonitor {
     func keepsUp(_ member: MemberID) -> Bool { peers[member].map { $0 >= commits.previous } ?? true }
 
     /// True if the member has passed the entry at which this one hangs, and does not hang at a later one.
-    func doesBetter(_ member: MemberID) -> Bool {
-        peers[member].map { $0 > applied && $0 >= commits.previous } ?? false
+    ///
+    /// - Parameter match: the last entry on the member's disk. A member with a stalled disk applies entries too, but
+    ///   cannot win an election.
+    func doesBetter(_ member: MemberID, match: LogIndex) -> Bool {
+        let reached = min(peers[member] ?? .zero, match)
+        return reached > applied && reached >= commits.previous
     }
 }

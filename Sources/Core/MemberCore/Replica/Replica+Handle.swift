@@ -18,7 +18,10 @@ extension Replica {
         case .proposeChange(let id, let change, let kind, let payload):
             propose(HeldProposals.Change(id: id, change: change, kind: kind, payload: payload, tick: tick))
         case .changeApplied(let index, let change): changeApplied(index, change)
-        case .appendDurable(let number): raft.appendDurable(through: number)
+        case .appendDurable(let number):
+            let wasAhead = raft.applied > raft.durableIndex
+            raft.appendDurable(through: number)
+            if wasAhead { forgetEntries() }
         case .founded(let bootstrap): raft.bootstrap = bootstrap
         case .applied(let index):
             invariant(index >= applied, "the applied index went from \(applied) to \(index)")
@@ -212,7 +215,7 @@ extension Replica {
         @inline(never) get { raft.hasReady }
     }
 
-    /// Frees applied entries. A leader keeps the newest of those that a follower still lacks.
+    /// Frees applied and durable entries. A leader keeps the newest of those that a follower still lacks.
     private func forgetEntries() {
         raft.evict(through: raft.role == .leader ? raft.lowestMatch : raft.applied)
         raft.evict(keepingBytes: options.recentEntriesBytesMax)
@@ -229,7 +232,7 @@ extension Replica {
         if let first = ready.committed.first {
             invariant(first.index == handedOut.advanced(by: 1), "entry \(first.index) is handed out after \(handedOut)")
             handedOut = handedOut.advanced(by: ready.committed.count)
-            invariant(handedOut <= min(raft.commit, raft.durableIndex), "entry \(handedOut) is handed out too early")
+            invariant(handedOut <= raft.commit, "entry \(handedOut) is handed out too early")
 
             follow(committed: ready.committed)
             backlog.add(ready.committed)

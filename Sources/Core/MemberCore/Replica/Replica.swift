@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - The caller executes the actions of successive `collect` calls in order.
-// - Entries reach `committed` once each, in log order, and only when they are durable here.
+// - Entries reach `committed` once each, in log order, and only when a quorum has synced them.
 // - While there is no leader, proposals and reads wait within limits instead of being refused.
 // - A proposal that a leader or the network has lost is submitted again, and none is applied twice.
 // - At most one `LogRead` is outstanding.
@@ -94,7 +94,12 @@ package final class Replica {
         for entry in restored.entries {
             if case .pair? = LogRecord(entry) { restored.lastPairRecord = entry.index }
         }
+
+        var configuration = configuration
+        configuration.unsyncedBytesMax = options.unsyncedBytesMax
         raft = Raft(configuration: configuration, restored: restored, storage: history, random: random)
+        // Only `ReplicaTurn` ends this wait, because it also keeps the store behind the log.
+        raft.waitsForDisk = true
 
         nonces = PeerNonces(own: options.nonce, electionTicks: configuration.electionTicks)
         reads = WaitingReads(firstNumber: options.firstContext)

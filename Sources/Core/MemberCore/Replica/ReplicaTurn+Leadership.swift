@@ -88,7 +88,8 @@ extension ReplicaTurn {
 
         let state = stateMachine.published.withLock { $0 }
         let successor = serverToLead { member, progress in
-            progress.recentlyActive && applyMonitor.doesBetter(member) && !state.isCorrupt(member)
+            progress.recentlyActive && applyMonitor.doesBetter(member, match: progress.match)
+                && !state.isCorrupt(member)
         }
         guard successor != .none else { return }
 

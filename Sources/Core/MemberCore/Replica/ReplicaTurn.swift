@@ -99,6 +99,7 @@ package struct ReplicaTurn {
         _ events: [ReplicaEvent], now: UInt64, view: ReplicaView, into actions: inout ReplicaActions
     ) {
         actions.removeAll()
+        decideWaitForDisk(now: now, view)
 
         // Deferred revocations are proposed before the next write, so that the write cannot use an expired lease.
         if published.isRevokingLeases, events.contains(where: \.isProposal) {
@@ -125,6 +126,7 @@ package struct ReplicaTurn {
         replica.collect(into: &actions)
         if let reason = replica.contradiction { scheduleExit(reason, now: now, into: &actions) }
         followLeadership(now: now)
+        publishDurability(now: now, view, into: &actions)
         publish(now: now, into: &actions)
     }
 

@@ -120,6 +120,8 @@ package struct ReplicaOptions: Sendable {
     /// While more bytes of committed entries wait for the state machine, a leader refuses proposals with
     /// `.uncommittedBytesExceeded`, and a follower accepts no entries.
     package var unappliedBytesMax = 96 << 20
+    /// See `RaftConfiguration.unsyncedBytesMax`.
+    package var unsyncedBytesMax = 32 << 20
     /// The byte limit for proposals that wait for a leader; more are dropped with `.noLeader`.
     package var heldBytesMax = 16 << 20
     /// The byte limit for unacknowledged forwarded proposals; more are dropped with `.uncommittedBytesExceeded`.

@@ -77,6 +77,8 @@ package struct StoreTurn {
     /// From this many waiting entries on, a commit costs little beside their syncs. Entries that change nothing have no
     /// waiting bytes, so this limits the log that a restart applies again.
     static let lazyEntriesMax: UInt64 = 2048
+    /// The pause between two checks while a commit that was asked for waits for the log.
+    private static let logPollMilliseconds = 10
 
     private let store: Store
     private let writer: BackendWriter
@@ -87,6 +89,11 @@ package struct StoreTurn {
     private var releasing = SpaceReleasing()
     /// Commits follow each other without rests until this entry's effects are persisted: a caller waits for them.
     private var urgentThrough: LogIndex?
+    /// An entry that has asked for an early commit, until it is persisted. Later requests do not replace it, because
+    /// they could stay ahead of a slow log for ever.
+    private var requestedThrough: LogIndex?
+    /// True if the next commit for `urgentThrough` or `requestedThrough` must wait until the log has synced more.
+    private var awaitsLog = false
     private var hasReportedUnsupportedRelease = false
     /// The disk has no room: writes that grow the store are refused.
     package private(set) var isFull = false
@@ -114,8 +121,11 @@ package struct StoreTurn {
 
     /// The time that the owner may sleep, unless a caller wakes it.
     package func patienceMilliseconds(now: UInt64) -> Int {
-        if urgentThrough != nil { return 0 }
-        return min(pacing.patienceMilliseconds(now: now), releasing.patienceMilliseconds(now: now))
+        if urgentThrough != nil, !awaitsLog { return 0 }
+
+        let patience = min(pacing.patienceMilliseconds(now: now), releasing.patienceMilliseconds(now: now))
+        if awaitsLog { return min(patience, Self.logPollMilliseconds) }
+        return patience
     }
 
     // MARK: Commits
@@ -126,7 +136,7 @@ package struct StoreTurn {
     /// The commit to make now; nil when none is due.
     package mutating func nextCommit(_ view: StoreView, now: UInt64) -> StoreCommit? {
         let numbers = store.numbers()
-        if isUrgentDone(numbers) { urgentThrough = nil }
+        followRequests(numbers)
         checkForSpace(numbers, view)
         capacityBytes = capacity(numbers, view)
         writer.hasRoomForCatalog = !isFull && view.freeBytes >= 8 * room.reserveBytes
@@ -147,6 +157,18 @@ package struct StoreTurn {
         return commitOnFullDisk(numbers, view, now: now)
     }
 
+    private mutating func followRequests(_ numbers: StoreNumbers) {
+        if isUrgentDone(numbers) { urgentThrough = nil }
+        if let index = requestedThrough, numbers.persistedIndex >= index { requestedThrough = nil }
+        if requestedThrough == nil, numbers.wantsCommit { requestedThrough = numbers.commitRequestIndex }
+
+        if urgentThrough != nil {
+            awaitsLog = !hasPendingWork(numbers)
+        } else {
+            awaitsLog = (requestedThrough ?? .zero) > numbers.persistableIndex
+        }
+    }
+
     /// The time for which the waiting changes may stay in memory.
     private func delay(_ numbers: StoreNumbers, _ view: StoreView) -> UInt64 {
         guard let lazyDelay else { return commitDelay }
@@ -154,7 +176,8 @@ package struct StoreTurn {
         // A full disk is noticed at a commit, and only commits let the log be cut.
         let isShort = isFull || view.isLogFull || view.freeBytes < 8 * room.reserveBytes
         // A compaction frees nothing before it is persisted, and a new member needs a snapshot that names it.
-        if numbers.wantsCommit || (numbers.isSwept && hasRemovals(numbers)) { return 0 }
+        let isRequested = requestedThrough != nil && !awaitsLog
+        if isRequested || (numbers.isSwept && hasRemovals(numbers)) { return 0 }
 
         let entries = numbers.appliedIndex.rawValue - numbers.persistedIndex.rawValue
         let mustCommitSoon = isShort || hasRemovals(numbers) || entries >= Self.lazyEntriesMax
@@ -193,7 +216,7 @@ package struct StoreTurn {
     }
 
     private func hasPendingWork(_ numbers: StoreNumbers) -> Bool {
-        numbers.persistedIndex != numbers.appliedIndex || hasRemovals(numbers) || writer.hasCatalogWork
+        numbers.persistedIndex < numbers.persistableIndex || hasRemovals(numbers) || writer.hasCatalogWork
     }
 
     private func isUrgentDone(_ numbers: StoreNumbers) -> Bool {

@@ -9,15 +9,25 @@ struct AppendFlights {
         /// The last entry of the current log that becomes durable with this append; zero for none.
         var last: LogIndex
         var hardState: HardState?
+        /// The approximate memory that the append takes until it ends, even if its entries are truncated.
+        var bytes = 0
     }
+
+    /// The approximate memory that an entry in flight takes beside its payload.
+    static let entryBytes = 256
 
     /// The flights in ascending order of their numbers. Those before `head` are complete.
     private var flights: [Flight] = []
     private var head = 0
+    /// The sum of `Flight.bytes` over the incomplete flights.
+    private(set) var bytes = 0
 
     var isEmpty: Bool { head == flights.count }
 
-    mutating func add(_ flight: Flight) { flights.append(flight) }
+    mutating func add(_ flight: Flight) {
+        flights.append(flight)
+        bytes += flight.bytes
+    }
 
     mutating func truncate(from index: LogIndex) {
         for position in head..<flights.count where flights[position].last >= index {
@@ -30,6 +40,7 @@ struct AppendFlights {
         guard head < flights.count, flights[head].number <= number else { return nil }
         let flight = flights[head]
         head += 1
+        bytes -= flight.bytes
 
         if head == flights.count {
             flights.removeAll(keepingCapacity: true)

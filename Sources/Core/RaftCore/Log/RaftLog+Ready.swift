@@ -15,19 +15,24 @@ extension RaftLog {
 
     // MARK: To the state machine
 
-    /// The last entry that may be applied now.
-    private var appliable: LogIndex { min(commit, durable) }
+    /// Returns whether a committed entry must wait even on a member that applies ahead. A membership change does,
+    /// because quorums, files beside the store and the member's own removal follow from it.
+    private func awaitsSync(_ entry: Entry) -> Bool { entry.index > durable && entry.kind.changesConfiguration }
 
-    func hasCommitted(outstandingBytesMax: Int) -> Bool {
-        applying < appliable && applyOutstandingBytes < outstandingBytesMax
+    /// - Parameter ahead: see `Raft.appliesAhead`.
+    func hasCommitted(outstandingBytesMax: Int, ahead: Bool) -> Bool {
+        guard applying < commit, applyOutstandingBytes < outstandingBytesMax else { return false }
+        return applying < durable || (ahead && !awaitsSync(memory[applying.advanced(by: 1)]))
     }
 
     /// The next entries to apply.
-    mutating func takeCommitted(batchBytesMax: Int, outstandingBytesMax: Int) -> [Entry] {
-        guard hasCommitted(outstandingBytesMax: outstandingBytesMax) else { return [] }
+    mutating func takeCommitted(batchBytesMax: Int, outstandingBytesMax: Int, ahead: Bool) -> [Entry] {
+        guard hasCommitted(outstandingBytesMax: outstandingBytesMax, ahead: ahead) else { return [] }
 
-        let entries = memory.entries(
-            from: applying.advanced(by: 1), to: appliable.advanced(by: 1), bytesMax: batchBytesMax)
+        let last = if ahead { commit } else { min(commit, durable) }
+        var entries = memory.entries(from: applying.advanced(by: 1), to: last.advanced(by: 1), bytesMax: batchBytesMax)
+        if last > durable, let waiting = entries.firstIndex(where: awaitsSync) { entries.removeSubrange(waiting...) }
+
         var bytes = 0
         for entry in entries { bytes += entry.sizeBytes }
 

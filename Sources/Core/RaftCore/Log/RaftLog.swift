@@ -7,7 +7,7 @@ struct RaftLog {
     let storage: any LogStorage
     /// The last compacted entry.
     var compacted: EntryID
-    /// All entries after `applied`, and the earlier entries that the caller has not evicted.
+    /// All entries after `applied` or `durable`, and the earlier entries that the caller has not evicted.
     var memory: EntryWindow
     /// The terms of at least all entries in memory, and of the entry before them.
     var terms: TermRuns

@@ -40,6 +40,16 @@ extension Message {
         }
     }
 
+    /// In `heartbeatResponse`: the last entry in the follower's memory, which a crash may lose; zero for no report.
+    /// Releases before 0.9.0 send zero, and ignore it.
+    package var receivedEntry: EntryID {
+        get { EntryID(term: logTerm, index: index) }
+        set {
+            logTerm = newValue.term
+            index = newValue.index
+        }
+    }
+
     /// In `readIndex`: the follower's term when it sent the request. Releases before 0.6.0 send zero.
     package var readerTerm: Term {
         get { logTerm }

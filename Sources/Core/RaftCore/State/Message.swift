@@ -38,12 +38,12 @@ package struct Message: Sendable, Hashable {
     package var from: MemberID
     /// The sender's term; zero for `propose` and `readIndex`, which bind to no term.
     package var term: Term
-    /// The wire field behind `previousEntry`, `candidateLastEntry`, `conflictHint`, `voterCommittedEntry` and
-    /// `readerTerm`. In `propose`, Raft's caller defines its meaning.
+    /// The wire field behind `previousEntry`, `candidateLastEntry`, `conflictHint`, `voterCommittedEntry`,
+    /// `receivedEntry` and `readerTerm`. In `propose`, Raft's caller defines its meaning.
     package var logTerm: Term
     /// `append`: the entry before the first of `entries`. `appendResponse`: the last entry known to match, or the
     /// rejected `index`. `vote`, `preVote`: the candidate's last entry. `readIndexResponse`: the read index.
-    /// `heartbeat`: the fence of the receiver's recovery.
+    /// `heartbeat`: the fence of the receiver's recovery. `heartbeatResponse`: see `receivedEntry`.
     package var index: LogIndex
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
     /// etcd, in `voteResponse` and `preVoteResponse`. For `vote` and `preVote`, see `Raft.provesNewestState`.

@@ -57,8 +57,8 @@ package struct Ready: Sendable {
     package var messages: [Message]
     /// Messages to other members that must wait until this Ready and those before it are durable.
     package var messagesAfterAppend: [Message]
-    /// The entries to apply, which are committed and durable on this member. Their size is limited by the
-    /// configuration's `applyBatchBytesMax`, which a single entry may exceed.
+    /// The entries to apply, which are committed. Those after `Raft.storableIndex` are not durable on this member.
+    /// Their size is limited by the configuration's `applyBatchBytesMax`, which a single entry may exceed.
     package var committed: [Entry]
     package var readStates: [ReadState]
     /// The contexts of this member's `readIndex` calls that get no response, because it no longer leads. The caller

@@ -17,6 +17,9 @@ package struct Progress: Sendable, Hashable {
 
     /// The last entry known to be durable on the member and equal to the leader's.
     package internal(set) var match: LogIndex = .zero
+    /// The last entry that the member has reported to have in memory. It may have lost it since, so this index only
+    /// says where to continue sending.
+    private(set) var received: LogIndex = .zero
     /// The next entry to send; after `match`.
     package internal(set) var next: LogIndex
     /// The highest commit index sent to the member, capped at the last entry sent. Always less than `next`.
@@ -61,13 +64,13 @@ package struct Progress: Sendable, Hashable {
         // After a snapshot, assume that the member has all entries through the snapshot's index.
         let snapshotEnd = state == .snapshot ? pendingSnapshot : .zero
         reset(.probe)
-        next = max(match, snapshotEnd).advanced(by: 1)
+        next = max(match, received, snapshotEnd).advanced(by: 1)
         sentCommit = min(sentCommit, match)
     }
 
     mutating func becomeReplicate() {
         reset(.replicate)
-        next = match.advanced(by: 1)
+        next = max(match, received).advanced(by: 1)
         sentCommit = min(sentCommit, match)
     }
 
@@ -122,11 +125,23 @@ package struct Progress: Sendable, Hashable {
         return true
     }
 
+    /// Records a member's report (Raft+Ahead.swift). Like an acknowledgement it ends probing and frees the window, but
+    /// it leaves `match` alone.
+    mutating func noteReceived(_ index: LogIndex) {
+        guard state != .snapshot else { return }
+
+        received = max(received, index)
+        if state == .probe { becomeReplicate() }
+        next = max(next, index.advanced(by: 1))
+        inflights.free(through: index)
+    }
+
     /// Notes that the append after `rejected` was refused and that `hint` is the best guess of where the logs agree.
     /// Returns false for a refusal that is out of date.
     mutating func retreat(rejected: LogIndex, hint: LogIndex) -> Bool {
         if state == .replicate {
             if rejected <= match { return false }
+            received = min(received, hint)
             next = match.advanced(by: 1)
             sentCommit = min(sentCommit, match)
             return true
@@ -135,6 +150,7 @@ package struct Progress: Sendable, Hashable {
         // While probing there is one message under way. A refusal of another one is out of date.
         if lastSent != rejected { return false }
         next = max(min(rejected, hint.advanced(by: 1)), match.advanced(by: 1))
+        received = min(received, lastSent)
         sentCommit = min(sentCommit, lastSent)
         probesPaused = false
         awaitsLargeProbe = false

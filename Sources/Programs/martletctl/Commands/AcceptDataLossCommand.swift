@@ -33,6 +33,7 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
 
         try DirectoryOwner(of: directory).act { try log.acceptLoss() }
         print("The member votes again. Acknowledged writes that none of the running members has are lost.")
+        print("Restart k3s or the API server on every host: their caches may still contain lost writes.")
 
         guard try log.wasEmpty() else { return }
         Output.error(

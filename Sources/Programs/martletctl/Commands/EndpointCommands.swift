@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import MartletClient
 import MartletEtcdAPI
+import MartletMemberCore
 import MartletPrimitives
 import MartletToolSupport
 import NIOCore
@@ -49,8 +50,8 @@ func selectedEndpoints(_ global: GlobalOptions, isCluster: Bool) async throws ->
 }
 
 extension GlobalOptions {
-    /// Returns the first endpoint that responds to a linearizable read, which proves that its data is current. A single
-    /// endpoint is returned unchecked, so that a member without a quorum can be used.
+    /// Returns the first endpoint that responds to a linearizable read, which proves that its data is current, and
+    /// whose disk works. A single endpoint is returned unchecked, so that a member without a quorum can be used.
     func healthyEndpoint() async throws -> String {
         let endpoints = try endpointList()
         if endpoints.count == 1 { return endpoints[0] }
@@ -58,7 +59,11 @@ extension GlobalOptions {
         let clients = try endpoints.map { EtcdClient(try clientConfiguration(endpoints: [$0]), group: eventLoops) }
         return try await withThrowingTaskGroup(of: (endpoint: String, error: String).self) { group in
             for (endpoint, client) in zip(endpoints, clients) {
-                group.addTask { (endpoint, await client.quorumError()) }
+                group.addTask {
+                    let error = await client.quorumError()
+                    guard error.isEmpty else { return (endpoint, error) }
+                    return (endpoint, await client.stallError())
+                }
             }
 
             var reasons: [String] = []
@@ -86,6 +91,13 @@ extension EtcdClient {
             if error.message != "etcdserver: permission denied" { return error.description }
         }
         return ""
+    }
+
+    /// Returns an error's text if the endpoint's disk stalls, which a read does not show; else an empty string. An
+    /// endpoint that refuses to tell its status counts as healthy.
+    fileprivate func stallError() async -> String {
+        let errors = (try? await status())?.errors ?? []
+        return errors.first { $0 == RaftView.logStallError } ?? ""
     }
 }
 
@@ -119,11 +131,12 @@ struct EndpointHealthCommand: AsyncParsableCommand {
         if results.contains(where: { !$0.error.isEmpty }) { throw CommandError.failure("unhealthy cluster") }
     }
 
-    /// Checks the quorum, then the alarms.
+    /// Checks the quorum, then the disk, then the alarms.
     private static func check(_ client: EtcdClient) async -> (took: GoDuration, error: String) {
         let start = NIODeadline.now()
         var problem = await client.quorumError()
         let took = GoDuration(nanoseconds: (NIODeadline.now() - start).nanoseconds)
+        if problem.isEmpty { problem = await client.stallError() }
         if !problem.isEmpty { return (took, problem) }
 
         do throws(ClientError) {

@@ -47,6 +47,7 @@ final class MaintenanceService {
         let leader = raft.leader.load(ordering: .relaxed)
         var errors = leader == 0 ? ["etcdserver: no leader"] : []
         if raft.isCommitStalled.load(ordering: .relaxed) { errors.append(RaftStatus.commitStallText) }
+        if raft.isLogStalled.load(ordering: .relaxed) { errors.append(RaftView.logStallError) }
         if disks.isLogFull.load(ordering: .relaxed) { errors.append("the disk of the log is full") }
         if disks.isStoreFull.load(ordering: .relaxed) { errors.append("the disk of the store is full") }
         errors += alarms.current.map { alarm in

@@ -117,6 +117,13 @@ package struct DurabilityChecker {
             "entry \(entry.index.rawValue) of term \(entry.term.rawValue) is applied, but not on a quorum's disks")
     }
 
+    /// Called when a member does something with an entry that its own disk must have.
+    func requireSynced(_ entry: EntryID, at member: MemberID, before action: String) throws(Violation) {
+        if disks[member]?.holds(entry.index, entry.term) == true { return }
+        throw Violation(
+            "ahead", "member \(member.rawValue) \(action) entry \(entry.index) of term \(entry.term) before its sync")
+    }
+
     /// Called when a client receives the response to the request at `index`.
     package mutating func acknowledged(_ index: LogIndex) { acknowledged = max(acknowledged, index) }
 

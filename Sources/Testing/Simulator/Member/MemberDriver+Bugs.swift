@@ -17,6 +17,8 @@ struct BugState {
     var authorizer: Authorizer?
     /// The last time at which the member was not a candidate.
     var candidateSince: UInt64 = 0
+    /// The last index in the synced part of the log's file.
+    var syncedIndex = LogIndex.zero
 }
 
 /// Plants bugs from outside, by changing what goes into production's turns and what comes out of them. Without a bug,
@@ -60,9 +62,28 @@ extension MemberDriver {
         case .hastyElections:
             if core.replica.role != .candidate { bugState.candidateSince = now }
             if now > bugState.candidateSince + electionTimeout { core.replica.campaign() }
+        case .storeAhead: core.store.limitPersistence(through: core.replica.commit)
+        case .storeOverwritten:
+            let fileEnd = max(bugState.syncedIndex, core.replica.inspect { $0.durableIndex })
+            core.store.limitPersistence(through: min(core.replica.commit, fileEnd))
+        case .countReceived, .dropReports: actions.messages = actions.messages.map { withBug(report: $0) }
+        case .changeAhead:
+            let next = core.store.appliedIndex.advanced(by: 1)
+            let unsynced = logInbox.compactMap(\.batch).flatMap(\.entries).last { $0.index == next }
+            if let unsynced, unsynced.kind.changesConfiguration, next <= core.replica.commit {
+                actions.committed.append(unsynced)
+            }
         default: break
         }
         return actions
+    }
+
+    private func withBug(report message: Message) -> Message {
+        guard message.type == .heartbeatResponse, message.receivedEntry != .zero else { return message }
+
+        var message = message
+        if bug == .countReceived { message.type = .appendResponse } else { message.receivedEntry = .zero }
+        return message
     }
 
     /// Limits the applied index that the replica learns to its commit index. Two planted bugs apply uncommitted

@@ -50,6 +50,7 @@ extension MemberDriver {
     private func noteSynced(through number: UInt64) {
         let synced = unsynced.prefix { $0.number <= number }
         output.synced += synced.map(\.entries).filter { !$0.isEmpty }
+        if let last = output.synced.last?.last { bugState.syncedIndex = last.index }
         unsynced.removeFirst(synced.count)
     }
 }

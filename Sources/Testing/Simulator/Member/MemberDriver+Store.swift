@@ -6,7 +6,7 @@ import MartletPrimitives
 extension MemberDriver {
     var hasStoreWork: Bool {
         let numbers = core.store.numbers()
-        return numbers.persistedIndex != numbers.appliedIndex || numbers.pendingDeletions > 0
+        return numbers.persistedIndex < numbers.persistableIndex || numbers.pendingDeletions > 0
             || core.backendWriter.hasUnfinished || persister.isFull || wantsSpace
     }
 
@@ -16,7 +16,7 @@ extension MemberDriver {
     /// True if everything is persisted, compacted history is removed, and no call waits for disk space.
     var isStoreSettled: Bool {
         let numbers = core.store.numbers()
-        return !hasStoreWork && numbers.isSwept
+        return !hasStoreWork && numbers.isSwept && numbers.persistedIndex == numbers.appliedIndex
     }
 
     /// One turn of the backend thread: a commit if one is due, and a part of returning disk space.
@@ -50,9 +50,25 @@ extension MemberDriver {
             let index = try core.backendWriter.persist(bytesMax: commit.bytesMax)
             persister.committed(commit, from: now, to: end, foundRoom: true)
             if let index { replicaInbox.append(.persisted(through: index)) }
+            output.storedIndex = index ?? output.storedIndex
         } catch {
             guard error == .noSpace else { throw error }
             persister.committed(commit, from: now, to: end, foundRoom: false)
+        }
+    }
+
+    /// Empties the inboxes of the log and the state machine, and commits the store, as `OwnerThreads.stop` does. The
+    /// replica has no further turn.
+    package func finish() throws(MemberStop) {
+        try take(.log, itemsMax: .max)
+        appender.release(core.store)
+        if bug == .storeAllAtStop { core.store.limitPersistence(through: LogIndex(.max)) }
+        try take(.apply, itemsMax: .max)
+
+        persister.hasten()
+        let view = StoreView(freeBytes: storeFreeBytes, isLogFull: isLogFull)
+        while let commit = persister.nextCommit(view, now: now) {
+            do throws(StoreError) { try persist(commit) } catch { throw .store(error) }
         }
     }
 

@@ -47,6 +47,8 @@ package final class MemberDriver {
         package var synced: [[Entry]] = []
         /// The first index of each batch that the disk began to write, whether the write succeeded or not.
         package var attempted: [LogIndex] = []
+        /// The last entry of the store's last commit; nil without a commit.
+        package var storedIndex: LogIndex?
         package var logReads = 0
         /// Errors that prove the loss of durable entries.
         package var faults: [RaftError] = []

@@ -25,7 +25,7 @@ extension Simulation {
             return
         }
 
-        guard phase == .safety || phase == .majority else { return }
+        guard phase == .safety || phase == .majority || phase == .stall else { return }
         let period = 2 * Duration.second
         let isLull = options.hasLulls && phase == .safety && now / period % 2 == 1
         if isLull { return scheduleNextRequest(index, after: period) }
@@ -38,7 +38,7 @@ extension Simulation {
     var isHealthy: Bool { healedAt != nil && !options.hasDamage }
 
     /// Ends the client's current request. The next one follows after a pause.
-    private func scheduleNextRequest(_ index: Int, after pause: UInt64? = nil) {
+    func scheduleNextRequest(_ index: Int, after pause: UInt64? = nil) {
         clients[index].pending = nil
         clients[index].request += 1
         let pause = pause ?? time(10_000..<options.thinkNanosecondsMax)

@@ -290,6 +290,7 @@ extension Simulation {
                 "faults", "a message proves to member \(machine.id.rawValue) that entries were lost: \(fault)")
         }
         try checkMember(machine, driver)
+        try checkAhead(machine, driver, output)
         if !output.applied.isEmpty {
             machine.appliedTurns += 1
             try checkState(machine, driver.core, withDigest: machine.appliedTurns % 8 == 0)
@@ -304,7 +305,7 @@ extension Simulation {
 
     /// Records the effects that a process had on its disk and on other members before it died within a turn. Its unsent
     /// responses and messages are lost.
-    private func absorbDying(_ machine: Machine, _ driver: MemberDriver) throws(Violation) {
+    func absorbDying(_ machine: Machine, _ driver: MemberDriver) throws(Violation) {
         for index in driver.output.attempted { durability.attempted(machine.id, from: index) }
         for entries in driver.output.synced { durability.synced(machine.id, entries) }
         for proposal in driver.output.internalProposals {

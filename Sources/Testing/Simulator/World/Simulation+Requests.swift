@@ -141,8 +141,12 @@ extension Simulation {
     /// a leader is known, so that `ResponseChecker` sees whether the owners respond by themselves. An election can
     /// outlast a request even without faults, and then only the timeout ends a write that the old leader has received.
     func expireRequests(_ machine: Machine) throws(Violation) {
-        guard let driver = machine.driver, !isHealthy || driver.raft.leader == .none
-        else { return }
+        guard let driver = machine.driver else { return }
+
+        // A stalled member serves writes only while its store's tail has room, which is little in most runs.
+        let isStalledBeyondLimit = driver.isLogStalled && driver.core.store.isTailFull
+        guard !isHealthy || driver.raft.leader == .none || isStalledBeyondLimit else { return }
+
         while let (waiter, error) = machine.eventLoop?.pending.nextExpired(now: driver.now) {
             try end(waiter, .failed(options.bug == .timeoutAsRefusal ? .tooManyRequests : error), at: machine)
         }

@@ -130,7 +130,7 @@ extension Simulation {
         return term
     }
 
-    /// Waits until all remaining members have applied the leader's log.
+    /// Waits until all remaining members have synced and applied the leader's log.
     func settle() throws(Violation) {
         try wait("equal logs") {
             guard let leader = running.first(where: { $0.1.core.replica.isReadyLeader })?.1.core.replica else {
@@ -138,7 +138,7 @@ extension Simulation {
             }
             return machines.allSatisfy { machine in
                 guard let core = machine.driver?.core else { return true }
-                return core.replica.leader == leader.id && core.store.appliedIndex == leader.lastIndex
+                return core.replica.leader == leader.id && core.store.numbers().persistableIndex == leader.lastIndex
             }
         }
     }

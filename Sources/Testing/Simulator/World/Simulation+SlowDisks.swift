@@ -78,7 +78,7 @@ extension Simulation {
         }
     }
 
-    private func isApplied(_ id: UInt64, at machine: Machine) -> Bool {
+    func isApplied(_ id: UInt64, at machine: Machine) -> Bool {
         guard let index = history.index(ofRequest: id), let store = machine.driver?.core.store else { return false }
         return store.appliedIndex >= index
     }

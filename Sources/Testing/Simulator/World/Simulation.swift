@@ -8,7 +8,7 @@ import MartletWriteAheadLog
 
 /// One run. Simulator.swift describes how it works.
 package final class Simulation {
-    enum Phase: UInt64 { case safety = 1, majority, convergence, failover, slowDisks, restoration, end }
+    enum Phase: UInt64 { case safety = 1, majority, convergence, stall, failover, slowDisks, restoration, end }
 
     static let clusterID: UInt64 = 0xc1
 
@@ -153,6 +153,7 @@ package final class Simulation {
         // Few runs are without a leader for the default seven seconds.
         if options.bug == .keepRefused { core.replica.heldTicksMax = 5 }
         if options.stallsReads { core.replica.unappliedBytesMax = 30_000 }
+        if options.bug != .unboundedAhead { core.replica.unsyncedBytesMax = options.stall.unsyncedBytesMax }
 
         core.hashStride = options.hashStride
         core.leases.checkpointIntervalNanoseconds = options.checkpointSeconds * Duration.second
@@ -181,6 +182,7 @@ package final class Simulation {
             try runMajority()
             try runConvergence()
 
+            if let incident = options.stall.incident { try runStall(with: incident) }
             if let failure = options.leaderFailure { try runFailover(failure) }
             if let nanoseconds = options.slowSyncNanoseconds { try runSlowDisks(syncNanoseconds: nanoseconds) }
             if options.restoresDisks { try runRestoration() }
@@ -284,6 +286,7 @@ extension Simulation.Phase {
         case .safety: "safety"
         case .majority: "majority"
         case .convergence: "convergence"
+        case .stall: "stall"
         case .failover: "failover"
         case .slowDisks: "slow disks"
         case .restoration: "restoration"

@@ -170,6 +170,7 @@ final class RaftModel: SearchModel {
             case .commits(member): new.raft.role == .leader && new.raft.commit > old.raft.commit
             case .campaigns(member): new.raft.role == .candidate
             case .recovers(member): old.raft.isRecovering && !new.raft.isRecovering
+            case .appliesAhead(member): new.raft.applied > new.raft.durableIndex
             case .reads(member): !new.readStates.isEmpty
             default: false
             }

@@ -3,7 +3,7 @@ import MartletRaftCore
 
 /// The scenarios of the search. docs/internals/raft.md lists them with their numbers of states.
 extension Scenario {
-    static let all: [Scenario] = elections + membership + recoveries + pairs + reads + brokenAssumptions
+    static let all: [Scenario] = elections + membership + recoveries + pairs + reads + stalls + brokenAssumptions
 
     /// Member 1 leads term 1, and all three members have applied its first entry.
     static let firstLeader: [Step] = [.event(1, .timesOut), .settle([1, 2, 3])]

@@ -22,6 +22,7 @@ struct Scenario {
         case campaigns(Int)
         case recovers(Int)
         case reads(Int)
+        case appliesAhead(Int)
     }
 
     /// The properties that must hold. Some scenarios break an assumption on purpose, and check what is left.
@@ -38,7 +39,7 @@ struct Scenario {
     var learners = 0
     var preVote = false
     var sendsSingleEntries = false
-    /// The members for which a sync is an event of its own. The others sync at once.
+    /// The members for which a sync is an event of its own, and which apply ahead of it. The others sync at once.
     var slowDisks: [Int] = []
     /// The members for which applying an entry is an event of its own.
     var slowStateMachines: [Int] = []
@@ -67,6 +68,7 @@ struct Scenario {
             options.electionTicks = 2
             options.preVote = preVote
             options.sendsCommitNotices = true
+            if slowDisks.contains(Int(options.id.rawValue)) { options.unsyncedBytesMax = .max }
             if sendsSingleEntries { options.messageBytesMax = 1 }
         }
     }

@@ -20,6 +20,7 @@ struct StateKey: Hashable {
         add(node.raft.log.memory.entries(from: node.raft.firstIndex, to: node.raft.log.memory.end))
         add(node.disk.compacted)
         add(node.disk.entries)
+        add(node.disk.image.last)
     }
 
     /// - Parameter number: gives equal messages the same number.
@@ -31,7 +32,6 @@ struct StateKey: Hashable {
         add(member.copiedHardState)
         add(node.options.firstTermStep)
         add(node.disk.hardState)
-        add(node.disk.image.last)
         add(node.disk.image.configuration.voters)
 
         addElection(node.raft)
@@ -87,6 +87,7 @@ struct StateKey: Hashable {
 
         for (_, progress) in raft.progress {
             add(progress.match)
+            add(progress.received)
             add(progress.next)
             add(progress.sentCommit)
             add(progress.state.rawValue)

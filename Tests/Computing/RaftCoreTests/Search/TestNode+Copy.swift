@@ -53,6 +53,8 @@ extension Raft {
         candidateLastMin = raft.candidateLastMin
         reserves = raft.reserves
         handOverPatienceTicks = raft.handOverPatienceTicks
+        waitsForDisk = raft.waitsForDisk
+        unreportedAppends = raft.unreportedAppends
 
         transferTarget = raft.transferTarget
         transferElapsedTicks = raft.transferElapsedTicks

@@ -16,7 +16,7 @@ extension ClusterTests {
         /// A sync of this length lasts until the test resets the disk.
         private static let endless = Duration.seconds(3600)
 
-        @Test("a leader with a slow disk stays the leader, and each write takes as long as the disk needs")
+        @Test("a leader with a slow disk stays the leader, and a write waits for that disk only if the quorum needs it")
         func slowLeader() async throws {
             try await withCluster(3, TestCluster.rareElections, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
@@ -24,26 +24,27 @@ extension ClusterTests {
 
                 let sync = Duration.milliseconds(300)
                 try leader.slowDisk?.set(sync: sync)
+                try followers[1].slowDisk?.set(sync: Self.endless)
                 for number in 0..<6 {
                     let time = try await ContinuousClock().measure {
                         _ = try await leader.client.put("slow/\(number)", "1")
                     }
                     #expect(time >= sync, "a write was answered before the leader's disk had it")
                 }
+                try followers[1].slowDisk?.reset()
 
                 // Writes that arrive during one sync share the next.
                 let port = leader.server.clientPort
                 let syncs = "etcd_disk_wal_fsync_duration_seconds_count"
                 let before = try await HTTPProbe.metric(port: port, syncs)
                 try leader.slowDisk?.set(sync: Self.endless)
-                async let writes: Void = forEach(0..<100, atOnce: 100) { number in
+                try await forEach(0..<100, atOnce: 100) { number in
                     _ = try await leader.client.put("together/\(number)", "1")
                 }
-                try await eventually("a follower has all writes") {
-                    try await followers[0].client.list("together/").kvs.count == 100
-                }
                 try leader.slowDisk?.reset()
-                try await writes
+                try await eventually("the leader has synced all writes") {
+                    try await HTTPProbe.metric(port: port, "martlet_log_unsynced_entries") == 0
+                }
                 #expect(try await HTTPProbe.metric(port: port, syncs) - before < 10)
 
                 let status = try await leader.client.status()

@@ -64,8 +64,8 @@ final class BackendThread {
         for caller in callers + newCallers() { caller.respond(nil) }
     }
 
-    /// Commits all applied entries that are not in the store yet, as far as the disk has room. Called at the end of the
-    /// process, after the last entry was applied.
+    /// Commits the applied entries that the log has and the store lacks, as far as the disk has room. Called at the end
+    /// of the process, after the last entry was applied.
     func finish() {
         writer.adoptByCurrentThread()
         turn.hasten()

@@ -1,9 +1,11 @@
 import Logging
 import MartletIOInterfaces
 import MartletLMDBStore
+import MartletMVCC
 import MartletMemberCore
 import MartletPeers
 import MartletPrimitives
+import MartletStateMachine
 import MartletSystemIO
 import MartletWriteAheadLog
 import Synchronization
@@ -22,6 +24,7 @@ final class LogOwner {
     private static let slowSyncNanoseconds: UInt64 = 1_000_000_000
 
     private let writer: LogWriter
+    private let store: Store
     private let inboxes: Inboxes
     private let peers: PeerNetwork
     private let disks: DiskStatus
@@ -44,6 +47,7 @@ final class LogOwner {
 
     init(_ context: MemberContext, writer: LogWriter, peers: PeerNetwork) {
         self.writer = writer
+        store = context.stateMachine.store
         inboxes = context.inboxes
         self.peers = peers
         disks = context.status.disks
@@ -149,6 +153,7 @@ final class LogOwner {
 
     private func close() {
         catchUp.close()
+        turn.release(store)
         turn.damagedSegment = disks.damagedSegment.load(ordering: .relaxed)
         do { try turn.close() } catch { logger.error("closing the log", metadata: ["error": "\(error)"]) }
     }

@@ -36,6 +36,7 @@ extension OpenedMember {
                 metadata: [
                     "members": "\(core.recovery.membersForcedOut.map(\.description).joined(separator: ","))",
                     "advice": "switch their hosts off now: a member that is cut off cannot know that it was removed",
+                    "clients": "restart k3s or the API servers: they may have seen writes that this member lacks",
                 ])
         }
     }

@@ -1,3 +1,4 @@
+import MartletMemberCore
 import MartletPrimitives
 import MartletStateMachine
 import MartletTransport
@@ -136,6 +137,8 @@ final class HTTPEndpoints: HTTPResponder {
         }
         if query.isTrue("serializable") { return sendHealth(nil, reply) }
         if raft.isCommitStalled.load(ordering: .relaxed) { return sendHealth(RaftStatus.commitStallText, reply) }
+        // The read would succeed, but the cluster cannot spare another member.
+        if raft.isLogStalled.load(ordering: .relaxed) { return sendHealth(RaftView.logStallError, reply) }
         requests.linearize { [self] error in sendHealth(error.map { "RANGE ERROR:\(RPCStatus($0).message)" }, reply) }
     }
 

@@ -81,6 +81,12 @@ struct MemberMetrics: MetricsSection {
         page.gauge(
             "martlet_log_recovering", "Whether this member has lost its log and does not vote yet.",
             raft.isRecovering.load(ordering: .relaxed) ? 1 : 0)
+        page.gauge(
+            "martlet_log_unsynced_entries", "Committed entries that this member's disk has not synced yet.",
+            raft.unsyncedEntries.load(ordering: .relaxed))
+        page.gauge(
+            "martlet_log_stalled", "Whether committed entries wait for a disk that has not responded for 5 seconds.",
+            raft.isLogStalled.load(ordering: .relaxed) ? 1 : 0)
         page.addRepair(receivedBytes: nil)
         page.gauge("martlet_raft_quiescent", "Always 0: a cluster never pauses its heartbeats.", 0)
 

@@ -26,6 +26,9 @@ package final class RaftStatus: Sendable {
     /// True if the leader's entries reach no majority, although a majority responds; see `CommitMonitor`.
     let isCommitStalled = Atomic<Bool>(false)
     static let commitStallText = "entries reach no majority, although heartbeats do"
+    /// See `RaftView.unsyncedEntries` and `RaftView.isLogStalled`.
+    let unsyncedEntries = Atomic<Int>(0)
+    let isLogStalled = Atomic<Bool>(false)
     /// The peers that recover their logs, as the leader knows it; empty on other members. Written once a tick.
     let recoveringPeers = Mutex<[MemberID]>([])
     /// See `RaftView.isAcceptingLoss` and `RaftView.longerMember`.
@@ -57,6 +60,8 @@ package final class RaftStatus: Sendable {
         longerMember.store(view.longerMember.rawValue, ordering: .relaxed)
         isEmpty.store(view.isEmpty, ordering: .relaxed)
         isCommitStalled.store(view.isCommitStalled, ordering: .relaxed)
+        unsyncedEntries.store(view.unsyncedEntries, ordering: .relaxed)
+        isLogStalled.store(view.isLogStalled, ordering: .relaxed)
         leaderlessSince.store(view.leaderlessSince, ordering: .relaxed)
 
         let before = leader.exchange(view.leader.rawValue, ordering: .relaxed)

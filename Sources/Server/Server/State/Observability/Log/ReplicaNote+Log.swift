@@ -30,6 +30,10 @@ extension Logger {
             error(
                 "\(RaftStatus.commitStallText): the network may drop large packets (a wrong MTU) or be very slow",
                 metadata: ["commit-index": .stringConvertible(index.rawValue)])
+        case .logStalled(let index):
+            error(
+                "\(RaftView.logStallError): only the other members store new writes",
+                metadata: ["synced-index": .stringConvertible(index.rawValue)])
         case .refusedMessage(let reason):
             error("refused a message of another member", metadata: ["reason": "\(reason)"])
         case .compactsEarly(let compaction, let space): log(compaction, space)
