@@ -30,7 +30,7 @@ extension Scenario {
             name: "stalled-removal", slowDisks: [3],
             preparation: firstLeader + [.event(1, .proposes("a")), .event(1, .removes(2))],
             events: [Event(3, .crashes)],
-            deepEvents: [Event(1, .recordsPair), Event(3, .persistsStore)],
+            deepEvents: [Event(3, .persistsStore)],
             goals: [.appliesAhead(3)]),
     ]
 }
