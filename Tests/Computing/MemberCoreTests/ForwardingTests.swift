@@ -134,10 +134,10 @@ import Testing
 
     @Test("A replaced leader forwards its own clients' requests to the next one")
     func deposedLeader() throws {
-        let (world, old, _) = try Self.world(seed: 5)
+        let (world, old, follower) = try Self.world(seed: 5)
         world.isolate(old)
         let put = world.put(old)
-        let change = world.change(old, .update(old.id, peerURLs: ["http://q:1"]))
+        let change = world.change(old, .remove(follower.id))
         try world.wait("another leader") { world.leader.map { $0 !== old } ?? false }
         try world.tick(10)
         #expect(world.outcome(put, at: old) == nil)

@@ -20,6 +20,7 @@ extension Replica {
     /// - Throws: a temporary error while the change must wait for its floor.
     func recordFloor(before change: inout HeldProposals.Change) throws(ProposalError) {
         guard let mover = change.change.changes.first(where: { $0.step == .updateMember })?.member else { return }
+        guard raft.isMember(mover) else { return }
         // Each of two voters has every committed entry, so an old disk cannot elect a leader that lacks one.
         guard configuration.voters.count > 2 else { return }
 
