@@ -31,10 +31,6 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Accept the findings of these rules; may be repeated.", valueName: "rule,..."))
     var ignore: [String] = []
 
-    /// The timer's unit sets this, because starting a second process would cost more than that command's work.
-    @Flag(help: ArgumentHelp("Do the work of `record-server` first.", visibility: .hidden))
-    var recordServer = false
-
     @OptionGroup var notifications: NotificationOptions
     @OptionGroup var global: GlobalOptions
 
@@ -45,9 +41,15 @@ struct DoctorCommand: AsyncParsableCommand {
         guard walDir.isEmpty || !dataDir.isEmpty else { throw CommandError.badArguments("--wal-dir needs --data-dir") }
         guard dataDir.isEmpty else { return try examineDirectory() }
 
-        if recordServer {
-            // A failure must not prevent the checks.
-            do { try await ServerUpkeep.run(isBeforeStart: false) } catch { Output.error("Error: \(error)") }
+        // The timer's unit asks for the work of `record-server`, because a second process would cost more than that
+        // work. It uses a variable, which also reaches an `ExecStart` that the user has replaced.
+        if Environment.value("MARTLET_RECORD_SERVER") == "1" {
+            do {
+                try await ServerUpkeep.run(isBeforeStart: false)
+            } catch {
+                // A failure must not prevent the checks.
+                Output.error("Error: \(error)")
+            }
         }
 
         let own = OwnHost()
