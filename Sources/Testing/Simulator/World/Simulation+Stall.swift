@@ -31,6 +31,8 @@ extension Simulation {
         }
 
         driver.isLogStalled = false
+        // Production commits a full tail without pauses. The tails here are far below `CommitPacing.urgentBytes`.
+        if driver.core.store.isTailFull { driver.persister.hasten() }
         schedule(machine)
         try runConvergence()
     }
