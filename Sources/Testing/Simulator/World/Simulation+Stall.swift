@@ -57,19 +57,21 @@ extension Simulation {
     }
 
     /// Expects that writes through the stalled member succeed. Returns false if a process has crashed, which a commit
-    /// failure from the safety phase may still cause. The sound members may then be no quorum.
+    /// failure from the safety phase may still cause. The sound members may then be no quorum. Also returns false
+    /// after a snapshot, which restarts the member: a leader that retains no log may lack the entries to resend.
     private func writesDuringStall(at machine: Machine, _ driver: MemberDriver) throws(Violation) -> Bool {
         let crashes = counters.crashes
         let lastIndex = driver.core.store.appliedIndex.advanced(by: Self.stallEntries)
         let endTime = now + 30 * Duration.second
+        func isUndisturbed() -> Bool { counters.crashes == crashes && machine.driver === driver }
 
-        while driver.core.store.appliedIndex < lastIndex, now < endTime, counters.crashes == crashes {
+        while driver.core.store.appliedIndex < lastIndex, now < endTime, isUndisturbed() {
             let id = put(at: machine)
             try expect("stall", "a write waits for the disk of m\(machine.index)", within: 5 * Duration.second) {
-                isApplied(id, at: machine) || counters.crashes > crashes
+                isApplied(id, at: machine) || !isUndisturbed()
             }
         }
-        return counters.crashes == crashes
+        return isUndisturbed()
     }
 
     private func cause(_ incident: StallOptions.Incident, at machine: Machine, _ driver: MemberDriver) throws(Violation)
