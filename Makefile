@@ -372,6 +372,12 @@ bench-runaway: $(ETCD) shipped
 	@./scripts/dependencies python3 python3-grpcio
 	./benchmarks/bench-runaway $(BENCHED) --only '$(ONLY)'
 
+# What a member's own clients and a scheduler notice while one of three disks stalls. It needs root.
+.PHONY: bench-stalls
+bench-stalls: $(ETCD) shipped
+	@./scripts/dependencies openssl python3 python3-grpcio iproute2 e2fsprogs
+	./benchmarks/bench-stalls $(BENCHED)
+
 # Where the server's CPU time goes. It needs root.
 .PHONY: profile
 profile: shipped

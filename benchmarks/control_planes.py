@@ -1,10 +1,11 @@
-"""Stores on loop devices, and real control planes on them, for bench-kubernetes."""
+"""Stores on loop devices, and real control planes on them, for bench-kubernetes and bench-stalls."""
 import contextlib
 import http.client
 import json
 import os
 import random
 import re
+import signal
 import ssl
 import subprocess
 import sys
@@ -32,6 +33,21 @@ def say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
+def isolate() -> None:
+    """Downloads Kubernetes, and starts the script again in namespaces that end with it."""
+    if os.environ.get("MARTLET_BENCH_ISOLATED") != "1":
+        run(ROOT / "scripts/kubernetes", "--prepare")
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(("ETCD", "KINE"))}
+        environment |= {"MARTLET_BENCH_ISOLATED": "1", "NO_PROXY": "*"}
+        isolated = ["unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child=TERM"]
+        os.execvpe("unshare", [*isolated, sys.executable, *sys.argv], environment)
+
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    run("ip", "link", "set", "lo", "up")
+    run("mount", "-t", "tmpfs", "none", "/run")
+
+
 def launch(command: list[str], log: Path, folder: Path) -> ServerProcess:
     """Ctrl-C does not reach the process, so the cleanup stops each in its turn."""
     return ServerProcess(command, log, cwd=folder, start_new_session=True)
@@ -44,9 +60,13 @@ class Disk:
         self.folder = folder
         folder.mkdir()
         run("mkfs.ext4", "-q", "-b", 4096, "-E", "lazy_itable_init=0,lazy_journal_init=0", f"{folder}.image", "4G")
-        run("mount", "-o", "loop", f"{folder}.image", folder)
+        run("mount", "-o", "loop", self.attach(Path(f"{folder}.image"), cleanup), folder)
         cleanup.callback(run, "umount", "--lazy", folder)
         self.name = Path(run("findmnt", "-no", "SOURCE", folder).strip()).name
+
+    def attach(self, image: Path, cleanup: contextlib.ExitStack) -> Path:
+        """Returns the file for the loop device."""
+        return image
 
     def written_bytes(self) -> int:
         run("sync", "--file-system", self.folder)
@@ -70,11 +90,14 @@ class Store:
         self.name, self.program, self.count, self.tls, self.martletctl = name, program, count, tls, martletctl
         urls = [f"{'https' if tls else 'http'}://127.0.0.1:{port + offset}" for offset in range(2 * count)]
         self.clients, self.peers = urls[::2], urls[1::2]
-        self.disks = [Disk(folder / f"{name}-{count}-member-{index}", cleanup) for index in range(count)]
+        self.disks = [self.create_disk(folder / f"{name}-{count}-member-{index}", cleanup) for index in range(count)]
         self.members: list[ServerProcess] = []
         # These override the other flags.
         self.more_flags: list[str] = []
         cleanup.callback(self.stop)
+
+    def create_disk(self, folder: Path, cleanup: contextlib.ExitStack) -> Disk:
+        return Disk(folder, cleanup)
 
     def flags(self, index: int) -> list[str]:
         client, peer, tls = self.clients[index], self.peers[index], self.tls

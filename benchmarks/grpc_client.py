@@ -1,4 +1,4 @@
-"""The few calls of etcd's API that `bench-runaway` makes. The JSON gateway would add its own cost to the server's."""
+"""The few calls of etcd's API that the benchmarks make. The JSON gateway would add its own cost to the server's."""
 import collections
 import threading
 from collections.abc import Iterable, Iterator, Sequence
@@ -125,6 +125,15 @@ class Watch:
             events -= len(fields[11])
             size += len(response)
         return size
+
+    def revisions(self) -> Iterator[int]:
+        """Yields the revision of each event."""
+        for response in self._responses:
+            fields = decode(response)
+            if fields[4]:
+                raise Failure("a watcher was canceled")
+            for event in fields[11]:
+                yield decode(decode(event)[2][0])[3][0]
 
     def close(self) -> None:
         self._responses.cancel()
