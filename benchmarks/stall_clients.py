@@ -164,7 +164,7 @@ def measure_fault(store: StallingStore, index: int, fault: contextlib.AbstractCo
 
 def measure_clients(store: StallingStore, seconds: int) -> Iterator[list[str]]:
     faults: dict[str, Callable[[int], contextlib.AbstractContextManager[None]]] = {
-        "is sound": lambda _: contextlib.nullcontext(),
+        "is healthy": lambda _: contextlib.nullcontext(),
         f"stalls for {seconds} s": lambda index: store.devices[index].stalled(),
         f"needs {1000 * SLOW_FLUSH_SECONDS:.0f} ms a flush": lambda index: store.devices[index].slowed(),
     }
