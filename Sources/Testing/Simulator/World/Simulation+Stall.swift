@@ -31,9 +31,15 @@ extension Simulation {
         }
 
         driver.isLogStalled = false
-        // Production commits a full tail without pauses. The tails here are far below `CommitPacing.urgentBytes`.
-        if driver.core.store.isTailFull { driver.persister.hasten() }
         schedule(machine)
+
+        // Production commits a full tail without pauses. The tails here are far below `CommitPacing.urgentBytes`.
+        // One request is not enough, because an earlier one that names an older entry may still be pending.
+        try expect("stall", "the tail of m\(machine.index) stays full", within: 5 * Duration.second) {
+            guard machine.driver === driver, driver.core.store.isTailFull else { return true }
+            driver.persister.hasten()
+            return false
+        }
         try runConvergence()
     }
 
