@@ -25,10 +25,10 @@ struct Transcript {
         }
     }
 
-    /// - Parameter replacing: Texts of the README, such as ports, that are others in the test.
-    init(_ heading: String, replacing: [(shown: String, used: String)] = []) throws {
-        var text = try #require(Self.sections.first { $0.heading == heading }).text
-        for (shown, used) in replacing { text = text.replacing(shown, with: used) }
+    /// - Parameter ports: The port that the test uses for each port that the README shows.
+    init(_ heading: String, ports: [Int: Int] = [:]) throws {
+        let section = try #require(Self.sections.first { $0.heading == heading })
+        let text = Self.replacing(ports, in: section.text)
 
         for block in text.components(separatedBy: "```") where block.hasPrefix("console\n") {
             for line in block.components(separatedBy: "\n").dropFirst().dropLast() {
@@ -40,6 +40,14 @@ struct Transcript {
             }
         }
         try #require(steps.contains { !$0.output.isEmpty })
+    }
+
+    /// Replaces whole numbers in one pass, because a used port can equal a shown one, or begin with its digits.
+    static func replacing(_ ports: [Int: Int], in text: String) -> String {
+        text.replacing(/:(\d+)/) { match -> String in
+            guard let shown = Int(match.1), let used = ports[shown] else { return String(match.0) }
+            return ":\(used)"
+        }
     }
 
     /// Runs the commands in a directory that stands for the clone, and compares what they print.
