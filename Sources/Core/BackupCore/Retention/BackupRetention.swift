@@ -120,12 +120,12 @@ package struct BackupRetention {
         }
     }
 
-    /// The files of the owner's history, except those that are ahead of the owner or belong to another branch. The
-    /// earlier files of their chains are left out too, because a restore of such a file needs them.
+    /// The files of the owner's history, except those that are ahead of the owner or belong to another branch. If such
+    /// a file is incremental, the earlier files of its chain are left out too, because its restore needs them.
     func precedingState(_ names: [BackupName]) -> [BackupName] {
         let own = names.filter { $0.history == history }
         var forkIndexes: [ChainID: LogIndex] = [:]
-        for name in own where !branch.contains(name) {
+        for name in own where name.kind == .changes && !branch.contains(name) {
             if let chain = name.chain { forkIndexes[chain] = min(forkIndexes[chain] ?? name.end.index, name.end.index) }
         }
 

@@ -200,6 +200,14 @@ extension ServerUnitTests {
             #expect(expired(needed + gone + kept, terms: forkedTerms) == gone)
         }
 
+        @Test func snapshotOfAnotherBranchKeepsNoOtherFileOfItsChain() {
+            let other = Names.file(35, term: 5)
+            let gone = [Names.file(20, term: 9), Names.file(21, 25, term: 9)]
+            let kept = [30, 40].map { Names.file($0, term: 9) }
+
+            #expect(expired([other] + gone + kept, terms: forkedTerms) == gone)
+        }
+
         @Test func branchOfTheAncestorThatWasNotRestoredStays() {
             let other = [Names.single(15, history: 6, term: 5), Names.single(90, history: 6, term: 5)]
             let old = [Names.single(10, history: 6), Names.single(20, history: 6, term: 9)]
