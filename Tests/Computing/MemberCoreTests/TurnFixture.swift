@@ -17,8 +17,12 @@ final class TurnFixture {
     let writer: BackendWriter
     private var index: UInt64 = 0
 
-    init(hashesCompactions: Bool = false, tailBytesKept: Int = StoreOptions().tailBytesKept) throws {
+    init(
+        hashesCompactions: Bool = false, tailBytesKept: Int = StoreOptions().tailBytesKept,
+        tailBytesMax: Int = StoreOptions().tailBytesMax
+    ) throws {
         var options = StoreOptions()
+        options.tailBytesMax = tailBytesMax
         options.tailBytesKept = tailBytesKept
         options.hashesCompactions = hashesCompactions
         options.markBytesMin = 0

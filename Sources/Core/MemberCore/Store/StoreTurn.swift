@@ -147,9 +147,8 @@ package struct StoreTurn {
         }
 
         pacing.delay = delay(numbers, view)
-        guard pacing.mustCommit(bytes: waitingBytes(numbers), isUrgent: urgentThrough != nil, now: now) else {
-            return nil
-        }
+        let isAwaited = urgentThrough != nil || store.isTailFull
+        guard pacing.mustCommit(bytes: waitingBytes(numbers), isUrgent: isAwaited, now: now) else { return nil }
 
         if hasRoom(for: numbers.unpersistedBytes, view) {
             return StoreCommit(bytesMax: room.commitBytes, usesLastReserve: false)

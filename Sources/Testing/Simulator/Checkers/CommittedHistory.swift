@@ -90,6 +90,8 @@ package final class CommittedHistory {
         if let index = proposed[id]?.index { throw violation("request \(id) was applied at \(index) and then refused") }
     }
 
+    func isRefused(_ id: UInt64) -> Bool { proposed[id]?.isRefused == true }
+
     /// Checks an entry that a member has applied. Returns true if no other member applied it before.
     ///
     /// - Parameters:

@@ -32,14 +32,6 @@ extension Simulation {
 
         driver.isLogStalled = false
         schedule(machine)
-
-        // Production commits a full tail without pauses. The tails here are far below `CommitPacing.urgentBytes`.
-        // One request is not enough, because an earlier one that names an older entry may still be pending.
-        try expect("stall", "the tail of m\(machine.index) stays full", within: 5 * Duration.second) {
-            guard machine.driver === driver, driver.core.store.isTailFull else { return true }
-            driver.persister.hasten()
-            return false
-        }
         try runConvergence()
     }
 
@@ -73,11 +65,22 @@ extension Simulation {
 
         while driver.core.store.appliedIndex < lastIndex, now < endTime, isUndisturbed() {
             let id = put(at: machine)
+            var wasLeaderOverloaded = false
             try expect("stall", "a write waits for the disk of m\(machine.index)", within: 5 * Duration.second) {
-                isApplied(id, at: machine) || !isUndisturbed()
+                if hasOverloadedLeader(beside: machine) { wasLeaderOverloaded = true }
+                let isRefusedByLeader = wasLeaderOverloaded && history.isRefused(id)
+                return isApplied(id, at: machine) || isRefusedByLeader || !isUndisturbed()
             }
         }
         return isUndisturbed()
+    }
+
+    /// True if another member leads, and refuses all writes because its own state machine is too far behind.
+    private func hasOverloadedLeader(beside stalled: Machine) -> Bool {
+        machines.contains { machine in
+            guard machine !== stalled, let driver = machine.driver, driver.isLeader else { return false }
+            return driver.core.replica.inspect { $0.isApplyBehind }
+        }
     }
 
     private func cause(_ incident: StallOptions.Incident, at machine: Machine, _ driver: MemberDriver) throws(Violation)

@@ -17,8 +17,8 @@ private struct StoreRun {
     private(set) var commits = 0
     private(set) var returned: [SpaceReturned] = []
 
-    init() throws {
-        fixture = try TurnFixture()
+    init(tailBytesMax: Int = StoreOptions().tailBytesMax) throws {
+        fixture = try TurnFixture(tailBytesMax: tailBytesMax)
         turn = StoreTurn(store: fixture.store, writer: fixture.writer, lazyDelay: StoreTurn.lazyDelay)
     }
 
@@ -61,6 +61,18 @@ private struct StoreRun {
 
 /// Tests when the store commits, and what it does on a full disk.
 @Suite struct StoreTurnTests {
+    @Test("A full tail is committed at once, however small its limit is")
+    func fullTail() throws {
+        var run = try StoreRun(tailBytesMax: 2000)
+        try run.begin()
+        try run.apply(run.fixture.put(bytes: 3000))
+        try #require(run.fixture.store.isTailFull)
+
+        try run.run(milliseconds: 0)
+
+        #expect(!run.fixture.store.isTailFull)
+    }
+
     @Test("A small amount of data waits for the delay, unless a caller waits for it")
     func delay() throws {
         var run = try StoreRun()
