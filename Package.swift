@@ -357,13 +357,17 @@ let package = Package(
         tests("SerialRun", in: "Support", ["CMartletSerialRun"]),
 
         library("MartletRepository", [], in: "Tests/Support"),
+        library("MartletLongSearch", [], in: "Tests/Support"),
         tests("PrimitivesTests", in: "Computing", ["MartletPrimitives"]),
         tests(
             "WireTests", in: "Computing",
-            ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
+            [
+                "MartletCodecFuzzing", "MartletEtcdAPI", "MartletLongSearch", "MartletPrimitives", "MartletWire",
+                protobuf,
+            ]),
         tests(
             "RaftCoreTests", in: "Computing",
-            ["MartletPrimitives", "MartletRaftCore", "MartletRepository", "MartletStateSearch"],
+            ["MartletLongSearch", "MartletPrimitives", "MartletRaftCore", "MartletRepository", "MartletStateSearch"],
             resources: [.copy("Data")]),
         tests(
             "WriteAheadLogTests", in: "Computing",
@@ -415,9 +419,9 @@ let package = Package(
         tests(
             "MemberCoreTests", in: "Computing",
             [
-                "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC",
-                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletSimulator", "MartletSnapshots",
-                "MartletStateMachine", "MartletWire", "MartletWriteAheadLog",
+                "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletLongSearch",
+                "MartletMVCC", "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletSimulator",
+                "MartletSnapshots", "MartletStateMachine", "MartletWire", "MartletWriteAheadLog",
             ]),
         tests(
             "TransportSecurityTests", in: "Network",
@@ -442,8 +446,8 @@ let package = Package(
         tests(
             "SimulatorTests", in: "Computing",
             [
-                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses",
-                "MartletSimulator", "MartletStateMachine",
+                "MartletLongSearch", "MartletMemberCore", "MartletPrimitives", "MartletRaftCore",
+                "MartletServerProcesses", "MartletSimulator", "MartletStateMachine",
             ]),
         tests(
             "ConformanceTests", in: "Suites",

@@ -1,4 +1,5 @@
 import MartletLeasing
+import MartletLongSearch
 import MartletMemberCore
 import MartletPrimitives
 import MartletSimulator
@@ -26,7 +27,7 @@ import Testing
     /// no checkpoint.
     private static let checkpointAge = 605 * second
 
-    @Test("A day", arguments: 0..<3 as Range<UInt64>)
+    @Test("A day", .longSearch, arguments: 0..<3 as Range<UInt64>)
     func day(seed: UInt64) throws {
         var day = LeaseDay(seed: seed)
         try day.run(hours: 24)

@@ -1,3 +1,4 @@
+import MartletLongSearch
 import MartletMemberCore
 import MartletPrimitives
 import MartletStateMachine
@@ -147,7 +148,7 @@ import Testing
         }
     }
 
-    @Test("Every combination of findings has a step that guesses nothing")
+    @Test("Every combination of findings has a step that guesses nothing", .longSearch)
     func allCombinations() {
         let dimensions = Self.dimensions
         var unsafe: [String] = []

@@ -1,4 +1,5 @@
 import Foundation
+import MartletLongSearch
 import MartletPrimitives
 import MartletRaftCore
 import MartletRepository
@@ -11,7 +12,7 @@ import Testing
         try Repository.text(of: path)
     }
 
-    @Test(arguments: Scenario.all.map(\.name)) func noHistoryViolatesSafety(_ name: String) throws {
+    @Test(.longSearch, arguments: Scenario.all.map(\.name)) func noHistoryViolatesSafety(_ name: String) throws {
         let model = RaftModel(try #require(Scenario.all.first { $0.name == name }))
         let search = try model.makeSearch()
         do {

@@ -1,4 +1,5 @@
 import Foundation
+import MartletLongSearch
 import MartletPrimitives
 import MartletRaftCore
 import Testing
@@ -13,7 +14,7 @@ import Testing
         return 0..<(environment["MARTLET_SEEDS"].flatMap(UInt64.init) ?? 30)
     }()
 
-    @Test(arguments: seeds) func safetyAndConvergence(_ seed: UInt64) {
+    @Test(.longSearch, arguments: seeds) func safetyAndConvergence(_ seed: UInt64) {
         let simulation = Simulation(seed: seed)
         for _ in 0..<3 {
             simulation.rage(steps: 5000)
@@ -41,7 +42,7 @@ import Testing
     }
 
     /// The simulation really causes the intended faults.
-    @Test func exercisesWhatItIsFor() {
+    @Test(.longSearch) func exercisesWhatItIsFor() {
         var counts: [String: Int] = [:]
         for seed in 0..<30 as Range<UInt64> {
             let simulation = Simulation(seed: seed)

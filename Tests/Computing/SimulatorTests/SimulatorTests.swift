@@ -1,4 +1,5 @@
 import Foundation
+import MartletLongSearch
 import MartletPrimitives
 import MartletServerProcesses
 import MartletSimulator
@@ -53,7 +54,7 @@ import Testing
 
     /// Together, the first seeds must cause all intended events. A change of the members changes every run, so the seeds
     /// are not named.
-    @Test func exercisesWhatItIsFor() {
+    @Test(.longSearch) func exercisesWhatItIsFor() {
         var counters = SimulationCounters()
         for seed in 100..<400 as Range<UInt64> where counters.listing.contains(where: { $0.value == 0 }) {
             counters += SimulationThread.run(SimulationOptions(seed: seed, steps: 7000)).counters
@@ -63,7 +64,7 @@ import Testing
     }
 
     /// Every planted bug is found by one of its checkers, within the stated number of seeds.
-    @Test(arguments: PlantedBug.allCases) func findsPlantedBug(_ bug: PlantedBug) {
+    @Test(.longSearch, arguments: PlantedBug.allCases) func findsPlantedBug(_ bug: PlantedBug) {
         var others: Set<String> = []
         for seed in 1...PlantedBug.seedsMax {
             let report = SimulationThread.run(SimulationOptions(seed: seed, bug: bug))

@@ -1,4 +1,5 @@
 import MartletCodecFuzzing
+import MartletLongSearch
 import MartletPrimitives
 import SwiftProtobuf
 import Testing
@@ -11,7 +12,7 @@ import Testing
 @Suite struct MutationTests {
     static let mutationsPerTarget = 20_000
 
-    @Test(arguments: FuzzTarget.allCases)
+    @Test(.longSearch, arguments: FuzzTarget.allCases)
     func mutatedBytesDecodeAsSwiftProtobufDoes(_ target: FuzzTarget) throws {
         var random = RandomValues(seed: 0xbad_5eed)
         let reference = target.reference
