@@ -143,7 +143,7 @@ package struct StoreReport: Report {
 package struct DiskReport: Report {
     package var freeBytes: Int?
     package var isFull = false
-    /// The age of the log's pending disk operation.
+    /// The age of the log's pending disk operation, or of a stalled commit of the store.
     package var busySeconds = 0.0
     package var recentSyncs = 0
     package var syncP99Seconds: Double?

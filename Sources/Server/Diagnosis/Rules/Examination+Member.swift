@@ -48,8 +48,8 @@ extension Examination {
             add(
                 .critical, .diskStalled,
                 "The disk of \(member.title) has not responded for \(Wording.duration(disk.busySeconds)).",
-                why: "The member stores no writes, so it does not count for a majority, even if it still serves.",
-                remedy: "Look for disk errors on its host:",
+                why: "Do not count on this member for a majority, even if it still serves.",
+                remedy: "Until it responds, add no member and remove no other. Look for disk errors on its host:",
                 command: "journalctl -k -n 100")
         } else if disk.isSlow {
             add(

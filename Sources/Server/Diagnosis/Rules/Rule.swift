@@ -143,7 +143,7 @@ package enum Rule: String, CaseIterable, Sendable {
             "For over an hour, one object has cost 10 GB of disk writes a day, or one resource 10 GB plus 0.1 GB for "
                 + "each of its objects. It names [the cause](../operating/full-store.md#a-client-loops-or-leaks)."
         case .diskSpace: "Less than 500 MB are free."
-        case .diskStalled: "A disk operation has taken 5 s."
+        case .diskStalled: "A disk operation of the log has taken 5 s, or a commit of the store a minute."
         case .slowDisk:
             "In the last five minutes, more than one sync in a hundred took over 10 ms. The same for commits of "
                 + "the store and 25 ms is only a note. These are etcd's limits."

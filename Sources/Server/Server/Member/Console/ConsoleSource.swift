@@ -105,8 +105,7 @@ final class ConsoleSource: MonitoredMember {
         report.growth = workload.withLock { $0.growth }
 
         report.disk.isFull = status.disks.isFull
-        let busySince = status.disks.logBusySince.load(ordering: .relaxed)
-        if busySince > 0 { report.disk.busySeconds = (Double(SystemClock().now()) - Double(busySince)) / 1e9 }
+        report.disk.busySeconds = Double(status.disks.busyNanoseconds(now: SystemClock().now())) / 1e9
 
         report.backupIntervalSeconds = metrics.backups.intervalSeconds
         report.backupTime = Double(metrics.backups.lastSuccessSeconds)

@@ -53,6 +53,9 @@ final class BackendThread {
             let wantsCommit = inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing)
             if wantsCommit || FileAccessCheck.isStrict { turn.hasten() }
 
+            disks.storeBusySince.store(clock.now(), ordering: .relaxed)
+            defer { disks.storeBusySince.store(0, ordering: .relaxed) }
+
             let view = self.view
             commit(view)
             if turn.takesCallers { takeCallers() }

@@ -1,6 +1,7 @@
 import MartletMemberCore
 import MartletPrimitives
 import MartletStateMachine
+import MartletSystemIO
 import MartletTransport
 import NIOCore
 import Synchronization
@@ -139,6 +140,7 @@ final class HTTPEndpoints: HTTPResponder {
         if raft.isCommitStalled.load(ordering: .relaxed) { return sendHealth(RaftStatus.commitStallText, reply) }
         // The read would succeed, but the cluster cannot spare another member.
         if raft.isLogStalled.load(ordering: .relaxed) { return sendHealth(RaftView.logStallError, reply) }
+        if disks.isStoreStalled(now: SystemClock().now()) { return sendHealth(DiskStatus.storeStallText, reply) }
         requests.linearize { [self] error in sendHealth(error.map { "RANGE ERROR:\(RPCStatus($0).message)" }, reply) }
     }
 
