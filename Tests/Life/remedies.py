@@ -138,6 +138,10 @@ def mend(cluster: Cluster, host: Host, line: str) -> None:
     elif "start with an empty directory, --join and the token" in line and has_quorum:
         take("member replace", May.NEED_REBUILD)
         replace(cluster, host)
+    elif ["invite", "--store-only"] in commands and has_quorum:
+        take("invite --store-only", May.NEED_REBUILD)
+        # These hosts have no systemd, which `invite` needs. It would print a token that replaces the member.
+        replace(cluster, host)
     elif "--force-new-cluster" in advice and not has_quorum and (host.has_lost_disk or clearing):
         take("--force-new-cluster", May.NEED_REBUILD)
         # One of two members has every acknowledged write, so nothing may be lost.
