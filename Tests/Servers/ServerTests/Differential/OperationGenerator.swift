@@ -9,7 +9,7 @@ import MartletTestSupport
 /// Some requests are left out, because etcd 3.5.1 handles them differently from etcd 3.7, whose behaviour Martlet has:
 /// - unknown sort orders and targets: 3.5 ignores them, 3.6 refuses them;
 /// - watches from a negative revision: 3.5 starts them at the beginning, 3.6 cancels them as compacted;
-/// - sorting many rows by anything but the key: from twelve rows on, Go's sort leaves equal rows in any order;
+/// - sorting more than six rows by anything but the key: 3.5.1 then leaves equal rows in any order;
 /// - transactions that delete an open-ended range and put with `ignore_value` or `ignore_lease`: they may crash etcd,
 ///   which notices the missing key too late;
 /// - hashes of a negative revision: etcd hashes nothing, Martlet uses the latest revision.
@@ -103,9 +103,10 @@ struct OperationGenerator {
             request.sortOrder = .init(rawValue: random.next(in: 0..<3)) ?? .none
             request.sortTarget = .init(rawValue: random.next(in: 0..<5)) ?? .key
             if request.sortTarget != .key {
+                // This range has at most six keys.
                 let first = random.next(in: 0..<7)
                 request.key = Data("k\(first)".utf8)
-                request.rangeEnd = Data("k\(first + 2)".utf8)
+                request.rangeEnd = Data("k\(first + 1)/1".utf8)
             }
         }
 
