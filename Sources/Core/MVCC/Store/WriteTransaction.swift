@@ -96,7 +96,11 @@ package struct WriteTransaction: ~Copyable {
 
     /// The previous record for an event. Nil if no watcher wants it, or if it is not in memory. Watchers then read it
     /// themselves, so that no write waits for the disk on their behalf.
-    func previousForWatchers(_ old: KeyVersion) -> Bytes? { store.keepPrevious ? recordInMemory(old) : nil }
+    func previousForWatchers(_ old: KeyVersion) -> Bytes? {
+        // A transaction can put a key and then delete it. Watchers get the value from before the revision, as on etcd.
+        guard store.keepPrevious, old.main < revision else { return nil }
+        return recordInMemory(old)
+    }
 
     private func recordInMemory(_ version: KeyVersion) -> Bytes? {
         if version.main == revision { return store.applier.pointee.staged.record(sub: version.sub) }

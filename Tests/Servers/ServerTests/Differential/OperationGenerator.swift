@@ -19,6 +19,8 @@ struct OperationGenerator {
     var revision: Int64 = 1
     var compactRevision: Int64 = 0
     private var watches: [Int64] = []
+    /// These IDs are not used again. Martlet frees the ID of a watch that it cancels as compacted, and etcd does not.
+    private var compactedWatches: Set<Int64> = []
     private var nextWatch: Int64 = 100
 
     init(seed: UInt64) { random = PRNG(seed: seed) }
@@ -261,12 +263,16 @@ struct OperationGenerator {
         request.fragment = chance(5)
         if chance(5) { request.filters = [chance(2) ? .noput : .nodelete] }
 
-        if chance(20), let used = watches.first {
+        if chance(20), let used = watches.first(where: { !compactedWatches.contains($0) }) {
             request.watchID = used
         } else {
             nextWatch += 1
             request.watchID = nextWatch
             watches.append(nextWatch)
+        }
+
+        if request.startRevision > 0, request.startRevision < compactRevision {
+            compactedWatches.insert(request.watchID)
         }
         return .watch(request)
     }
