@@ -11,7 +11,7 @@ extension ServerTests {
     /// the prefix. To repeat a seed, add it to `seeds`. A seed that has found a fault stays in the list. `make soak`
     /// runs more seeds.
     @Suite("differential") struct Differential {
-        static let seeds: [UInt64] = Soak.isOn ? Array(1...500) : [1, 2, 3, 126]
+        static let seeds: [UInt64] = Soak.isOn ? Array(1...500) : [1, 2, 3, 126, 138]
         static let operations = 300
 
         /// The sequences run at the same time, because they mostly wait.

@@ -117,10 +117,20 @@ final class WatchRecorder: Sendable {
         }
     }
 
+    /// Cancels a watch and waits for its end. Otherwise the next write could overtake the request on one server.
     func cancel(_ id: Int64) async throws {
         var message = Etcdserverpb_WatchRequest()
         message.cancelRequest.watchID = id
         try await stream.send(message)
+
+        try await eventually("the end of watch \(id)") { hasEnded || !isActive(id) }
+    }
+
+    private func isActive(_ id: Int64) -> Bool {
+        switch entries[id]?.last {
+        case nil, .cancelled?: false
+        default: true
+        }
     }
 
     func requestProgress() async throws {
