@@ -431,7 +431,7 @@ SOAK_MINUTES :=
 SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
 # The soak runs all tests of the tiers again, so that no long form of a test depends on a filter here.
 ENDLESS   := ClusterSoak|MigrationSoak
-NOT_AGAIN := --skip 'InRealTime|$(ENDLESS)'
+NOT_AGAIN := --skip 'InRealTime|ServerTests.Differential|$(ENDLESS)'
 soak: export MARTLET_SOAK := 1
 soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
 soak: server-downloads downloads shipped sanitize
@@ -444,6 +444,7 @@ soak: server-downloads downloads shipped sanitize
 	$(TEST) long-computing $(call only,$(COMPUTING) $(FIRST_STEPS)) $(NOT_AGAIN)
 	$(TEST) long-suites $(call only,$(SUITES)) $(NOT_AGAIN)
 	$(TEST) long-servers $(call only,$(SERVERS)) $(NOT_AGAIN)
+	$(TEST) differential --filter ServerTests.Differential
 	$(TEST) soak --filter '$(ENDLESS)'
 	$(CONFORM) --seed $$(date +%s) --duration 120
 	$(CONFORM) --seed $$(date +%s) --duration 120 --members 3
