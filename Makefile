@@ -408,7 +408,7 @@ conformance-arm64: build
 	./scripts/arm64-conformance $(RELEASE)
 
 # A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
-PREVIOUS_COMMIT := 2bca4cd3
+PREVIOUS_COMMIT := dcaa112b
 PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
 .build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet: | $(LINK)/replacements.o
 	mkdir -p .build-previous/$(PREVIOUS_COMMIT)

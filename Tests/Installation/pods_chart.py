@@ -1,6 +1,6 @@
 """The page on Helm under a real kubelet, with an API server and a writer on the members. `make test-chart` runs it.
 
-PREVIOUS_IMAGE may name the archive of 0.8.0's image, for the released chart. K3S may name a k3s to run on the chart.
+PREVIOUS_IMAGE may name the archive of 0.9.0's image, for the released chart. K3S may name a k3s to run on the chart.
 """
 import base64
 import contextlib
@@ -130,11 +130,11 @@ class ChartWithPods(HostCase):
 
     def install_released_chart(self) -> str:
         [install] = blocks("docs/getting-started/helm.md", "Install")
-        shutil.copy(ROOT / "Tests/Network/ReleaseTests/Data/0.8.0/chart/chart.tgz", self.host.home)
+        shutil.copy(ROOT / "Tests/Network/ReleaseTests/Data/0.9.0/chart/chart.tgz", self.host.home)
         if archive := os.environ.get("PREVIOUS_IMAGE"):
             self.host.import_image(Path(archive))
         else:
-            self.tag_image("0.8.0")
+            self.tag_image("0.9.0")
         return self.as_user(install.replace("deploy/helm", "chart.tgz"))
 
     def tag_image(self, tag: str) -> None:
@@ -397,7 +397,7 @@ class ChartWithPods(HostCase):
         self.host.apply(*others, members)
         self.check_members(PODS)
 
-        # The released chart has created the first cluster, so this is the first start with the wait for all members.
+        # The plain manifests also bootstrap a cluster on empty volumes.
         self.as_user("kubectl delete statefulset/martlet pvc/data-martlet-{0,1,2}")
         self.acknowledged.clear()
         self.host.apply(members)

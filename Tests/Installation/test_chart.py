@@ -298,16 +298,16 @@ class InstalledChart(ChartCase):
         self.assertIn("updates to statefulset spec", output)
 
     def check_running_member(self) -> None:
-        self.shell("kubectl run martlet-0 --image=martlet:99.1.0 --overrides "
-                   """'{"spec": {"containers": [{"name": "martlet", "image": "martlet:99.1.0"}]}}'""")
+        self.shell("kubectl run martlet-0 --image=martlet:99.10.0 --overrides "
+                   """'{"spec": {"containers": [{"name": "martlet", "image": "martlet:99.10.0"}]}}'""")
         # A version that has never become ready was a typing error.
-        self.upgrade("image.tag=99.0.0")
+        self.upgrade("image.tag=99.9.0")
 
         self.shell("kubectl patch pod martlet-0 --subresource=status "
                    """--patch '{"status": {"conditions": [{"type": "Ready", "status": "True"}]}}'""")
-        self.assertIn("earlier minor version", self.refused_upgrade("image.tag=99.0.0"))
-        self.upgrade("image.tag=99.1.1,mode=stop")
-        self.assertIn("still run", self.refused_upgrade("image.tag=99.1.1,mode=restore,restore.from=s3://a"))
+        self.assertIn("earlier minor version", self.refused_upgrade("image.tag=99.9.0"))
+        self.upgrade("image.tag=99.10.1,mode=stop")
+        self.assertIn("still run", self.refused_upgrade("image.tag=99.10.1,mode=restore,restore.from=s3://a"))
         self.shell("kubectl delete pod martlet-0")
 
     def check_unfinished_restore(self) -> None:

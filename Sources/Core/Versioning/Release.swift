@@ -2,5 +2,5 @@
 /// target that is cheap to rebuild.
 package enum Release {
     /// The version of all programs. The scripts that make the packages and the image read this line.
-    package static let version = "0.9.0"
+    package static let version = "0.10.0"
 }

@@ -19,7 +19,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: etcd
-    image: martlet:0.9.0
+    image: martlet:0.10.0
     imagePullPolicy: IfNotPresent
     command:
     - martlet

@@ -87,7 +87,7 @@ spec:
                 app: martlet
       containers:
       - name: martlet
-        image: martlet:0.9.0
+        image: martlet:0.10.0
         env:
         - name: POD_NAME
           valueFrom:
