@@ -467,33 +467,20 @@ let package = Package(
             ]),
         // Programs as users write them: with the default settings, and only the products that they import.
         .target(
-            name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease1"
-        ),
+            name: "ProgramsOfReleases", dependencies: ["ResourceStore"],
+            path: "Tests/Support/Programs/ProgramsOfReleases"),
         .target(
             name: "ProgramOfRelease2", dependencies: ["ResourceStore", "EmbeddedStore"],
             path: "Tests/Support/Programs/ProgramOfRelease2"),
         .target(
             name: "ProgramOfRelease3", dependencies: ["RemoteStore", "EmbeddedStore"],
             path: "Tests/Support/Programs/ProgramOfRelease3"),
-        .target(
-            name: "ProgramOfRelease5", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease5"
-        ),
-        .target(
-            name: "ProgramOfRelease6", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease6"
-        ),
-        .target(
-            name: "ProgramOfRelease7", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease7"
-        ),
-        .target(
-            name: "ProgramOfRelease8", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ProgramOfRelease8"
-        ),
         .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Support/Programs/ManualExamples"),
         tests(
             "EmbeddedStoreTests", in: "Suites",
             [
-                "EmbeddedStore", "ManualExamples", "MartletRepository", "MartletTestSupport", "ProgramOfRelease1",
-                "ProgramOfRelease2", "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ProgramOfRelease7",
-                "ProgramOfRelease8", "ResourceStore",
+                "EmbeddedStore", "ManualExamples", "MartletRepository", "MartletTestSupport", "ProgramOfRelease2",
+                "ProgramOfRelease3", "ProgramsOfReleases", "ResourceStore",
             ]),
         tests("RepositoryTests", in: "Units", ["MartletRepository"]),
         tests(

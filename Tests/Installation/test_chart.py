@@ -1,6 +1,7 @@
 """The Helm chart without a kubelet: what it renders, and what it does to a real API server."""
 import base64
 import gzip
+import itertools
 from typing import Any
 
 import yaml
@@ -10,7 +11,7 @@ from waiting import eventually
 
 DEPLOY = ROOT / "manifests/deploy"
 CHART = DEPLOY / "helm"
-RELEASED = ROOT / "Tests/Network/ReleaseTests/Data/0.8.0/chart"
+RELEASED = [ROOT / f"Tests/Network/ReleaseTests/Data/{version}/chart" for version in ["0.8.0", "0.9.0"]]
 RELEASE = f"martlet {CHART} --namespace martlet"
 RECIPIENT = "age1" + "q" * 58
 OWN_VALUES = f"""
@@ -140,13 +141,13 @@ class RenderedChart(ChartCase):
         self.assertEqual(objects["PrometheusRule/martlet"]["spec"], rules)
 
     def test_values_of_the_release_keep_their_objects(self) -> None:
-        for case in ["default", "full", "cert-manager", "restore"]:
+        for chart, case in itertools.product(RELEASED, ["default", "full", "cert-manager", "restore"]):
             release = case.replace("default", "martlet")
-            old = by_name(gzip.decompress((RELEASED / f"{case}.rendered.yaml.gz").read_bytes()).decode())
-            new = by_name(self.shell(f"helm template {release} {CHART} -n stores -f {RELEASED}/{case}.values.yaml"))
+            old = by_name(gzip.decompress((chart / f"{case}.rendered.yaml.gz").read_bytes()).decode())
+            new = by_name(self.shell(f"helm template {release} {CHART} -n stores -f {chart}/{case}.values.yaml"))
 
             for name in old:
-                self.assertEqual(lasting_parts(new[name]), lasting_parts(old[name]), f"{case}: {name}")
+                self.assertEqual(lasting_parts(new[name]), lasting_parts(old[name]), f"{chart}/{case}: {name}")
 
     def test_readiness_outlasts_the_dns_cache(self) -> None:
         delays = {"members=3": 35, "readinessDelaySeconds=null": 35, "readinessDelaySeconds=0": 0, "members=1": None}
@@ -268,12 +269,14 @@ class InstalledChart(ChartCase):
         restore = f"helm install {RELEASE} --set mode=restore,restore.from=s3://a"
         self.assertIn("needs the members' volumes", self.refused(restore))
 
-        self.shell(f"helm install martlet {RELEASED}/chart.tgz")
+        self.shell(f"helm install martlet {RELEASED[0]}/chart.tgz")
 
     def check_upgrade_of_the_release(self) -> None:
-        notes = self.shell(f"helm upgrade {RELEASE} --reuse-values")
+        for chart in RELEASED:
+            self.shell(f"helm upgrade martlet {chart}/chart.tgz --reset-values")
+            notes = self.shell(f"helm upgrade {RELEASE} --reuse-values")
+            self.assertIn("initialDelaySeconds: 35", self.shell("kubectl get statefulset martlet --output=yaml"))
 
-        self.assertIn("initialDelaySeconds: 35", self.shell("kubectl get statefulset martlet --output=yaml"))
         for flag in ["--etcd-servers", "--datastore-endpoint"]:
             self.assertIn(f"{flag}=https://martlet-0.martlet.martlet.svc:2379,https://martlet-1.", notes)
         self.assertEqual(len(self.secrets()), 4)

@@ -23,6 +23,7 @@ HAS_PATIENT_TIMERS = f"""
     test -e {K3S_SETTINGS}/martlet-volatile.yaml || grep -q renew-deadline=40s {K3S_SETTINGS}/martlet-elections.yaml
 """
 HAS_EARLIER_SETTINGS = f"grep -rq 'service-cidr.*10.96' /etc/rancher; {SECRETS}"
+HAS_LEASES_ON_DISK = f"grep -q LEASES=disk /etc/martlet/host.conf; test ! -e {K3S_SETTINGS}/martlet-volatile.yaml"
 # The archive of the tarball's host has no binaries, so this stands in for its server until the upgrade.
 OLD_SERVER = """#!/bin/sh
 [ "$1" = --version ] || exec sleep infinity
@@ -37,7 +38,7 @@ class ReleasedHost(HostCase):
     def setUp(self) -> None:
         super().setUp()
         self.host = K3sHost(self, "store-2", self.nas)
-        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {DATA}/0.7.0 {DATA}/0.8.0 {self.host.home}")
+        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {DATA}/0.7.0 {DATA}/0.8.0 {DATA}/0.9.0 {self.host.home}")
         self.host.run(JOIN_BACKUP_GROUP)
 
     def wipe(self, backups: str) -> None:
@@ -138,6 +139,32 @@ class ReleasedHost(HostCase):
         (host.root / "etc/martlet/unfinished").write_text("changing\nuntried\n")
         self.assertEqual(self.finding("unfinished")["command"], "martletctl setup")
 
+    def test_leases_on_disk_and_a_restore_without_upgrade_plans(self) -> None:
+        host, files = self.host, "0.9.0/host"
+        self.listen_for_messages(port=8099)
+        self.boot(f"{files}/host")
+        host.install_k3s()
+        self.command(host, f"{DOCTOR}; martletctl setup --yes; {HAS_LEASES_ON_DISK}")
+        self.expect(FROM_SQLITE)
+
+        self.wipe(files)
+        self.command(host, f"martletctl restore {BACKUPS} --key {files}/martlet-recovery.key --yes")
+        host.install_k3s()
+        host.run(HAS_LEASES_ON_DISK)
+        self.expect(FROM_SQLITE)
+
+        self.boot(f"{files}/setup-unfinished", then=f"rm -r {BACKUPS}")
+        host.run_installer(variables="K3S_TOKEN=test-token-of-the-fixture")
+        self.command(host, f"martletctl setup --yes; {HAS_LEASES_ON_DISK}")
+        self.expect({"from-sqlite"})
+
+        self.boot(f"{files}/restore-unfinished")
+        host.run_installer()
+        self.finish_as_doctor_says()
+        keys = host.run("martletctl get --prefix --keys-only /registry/ | grep /system-upgrade/")
+        self.assertEqual(keys.split(), ["/registry/jobs/system-upgrade/other"])
+        self.expect(FROM_SQLITE)
+
     def test_tarball_beside_a_read_only_usr(self) -> None:
         host = self.host
         (host.home / "old-server").write_text(OLD_SERVER)
@@ -233,3 +260,19 @@ class ReleasedHost(HostCase):
         self.command(host, f"test ! -e {SERVER}/db/etcd/member; martletctl setup --yes")
         host.run(f"test ! -e {K3S_SETTINGS}/martlet-sqlite.yaml")
         self.expect(FROM_ETCD)
+
+
+class ReleasedLedger(HostCase):
+    def test_stored_notification_is_sent_and_then_its_end(self) -> None:
+        _, messages = self.listen_for_messages(port=8099, at="127.0.0.1")
+        self.start("exec martlet", ready="ready to serve client requests")
+
+        # Findings about the machine that runs the test change the exit status, and cause further notifications.
+        self.run_here(f"""
+            cp -r {DATA}/0.9.0/doctor state
+            {DOCTOR} --endpoints 127.0.0.1:2379 --notify http://127.0.0.1:8099/notify --notify-after 0s \
+                --state-dir state || true
+        """)
+
+        self.assertIn(b"on store-2: CRITICAL: The store uses 60 % of its quota", messages[0])
+        self.assertIn(b"ENDED: The store uses 60 % of its quota", messages[1])

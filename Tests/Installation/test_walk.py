@@ -53,7 +53,7 @@ class HostCase(Case):
     def revision(self, host: K3sHost, store: str = STORE) -> int:
         return int(json.loads(host.run(f"{store} get / -w json"))["header"]["revision"])
 
-    def listen_for_messages(self, port: int = 0) -> tuple[str, list[bytes]]:
+    def listen_for_messages(self, port: int = 0, at: str = "10.0.0.5") -> tuple[str, list[bytes]]:
         messages: list[bytes] = []
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -72,10 +72,10 @@ class HostCase(Case):
             def log_message(self, *_: object) -> None:
                 pass
 
-        server = self.enterContext(http.server.ThreadingHTTPServer(("10.0.0.5", port), Handler))
+        server = self.enterContext(http.server.ThreadingHTTPServer((at, port), Handler))
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)
-        return f"http://10.0.0.5:{server.server_port}/lab", messages
+        return f"http://{at}:{server.server_port}/lab", messages
 
 
 class Walk(HostCase):

@@ -3,14 +3,17 @@ import MartletServerProcesses
 import MartletTestSupport
 import Testing
 
-/// The manifests that 0.8.0 has exported can be applied, and are exported again unchanged.
+/// The manifests that a release has exported can be applied, and are exported again unchanged.
 extension ReleasedDataTests {
-    /// Unpacks an export beside an empty store, and passes the start of a command line for that store to `body`.
-    private func withExport(_ name: String, _ body: ([String], TestDirectory) async throws -> Void) async throws {
+    /// Unpacks the archives, starts a store, and passes the start of a command line for it to `body`. The store is
+    /// empty unless an archive has its directory.
+    private func withExport(
+        _ archives: String..., of name: String = "0.8.0/export", _ body: ([String], TestDirectory) async throws -> Void
+    ) async throws {
         let directory = try TestDirectory("released")
-        try await unpack(name + ".tar.gz", of: try ReleasedState("0.8.0/export"), into: directory)
+        for archive in archives { try await unpack(archive + ".tar.gz", of: try ReleasedState(name), into: directory) }
 
-        let server = try server("s", directory: directory.path("data"), peerPort: try FreePorts.next())
+        let server = try server("s", directory: directory.path("single"), peerPort: try FreePorts.next())
         try server.launch()
         try await server.waitUntilServing()
 
@@ -27,6 +30,13 @@ extension ReleasedDataTests {
         return try JSONDecoder().decode(Response.self, from: Data(json.utf8)).kvs.map(\.key)
     }
 
+    private func expectSameExport(_ client: [String], in directory: TestDirectory) async throws {
+        try await succeed(client + ["resource", "export", directory.path("again")])
+
+        let comparison = try await Shell.run(["diff", "-r", directory.path("export"), directory.path("again")])
+        #expect(comparison.exitStatus == 0, "\(comparison.output)")
+    }
+
     @Test("an export fills an empty store, whose export has the same files")
     func export() async throws {
         let expectedFile = try ReleasedState("0.8.0/export").folder + "/expected.json.gz"
@@ -34,11 +44,23 @@ extension ReleasedDataTests {
 
         try await withExport("export") { client, directory in
             try await succeed(client + ["apply", "-f", directory.path("export")])
-            try await succeed(client + ["resource", "export", directory.path("again")])
 
             #expect(try await keys(printedBy: client + ["get", "/", "--prefix", "-w", "json"]) == expectedKeys)
-            let comparison = try await Shell.run(["diff", "-r", directory.path("export"), directory.path("again")])
-            #expect(comparison.exitStatus == 0, "\(comparison.output)")
+            try await expectSameExport(client, in: directory)
+        }
+    }
+
+    @Test("an API server's protobuf gives the same export, and so does a store that this export has filled")
+    func exportOfProtobuf() async throws {
+        let name = "0.9.0/export-protobuf"
+        try await withExport("export", "data", of: name) { client, directory in
+            try await ReleasedState(name).compareKeys(Array(client.dropFirst().prefix(2)))
+            try await expectSameExport(client, in: directory)
+        }
+
+        try await withExport("export", of: name) { client, directory in
+            try await succeed(client + ["apply", "-f", directory.path("export")])
+            try await expectSameExport(client, in: directory)
         }
     }
 

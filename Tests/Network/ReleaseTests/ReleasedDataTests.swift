@@ -57,7 +57,8 @@ import Testing
             "0.3.0/cluster", "0.4.0/single", "0.4.0/cluster", "0.4.0/pair", "0.4.0/backup-chain/restored",
             "0.5.0/single", "0.5.0/cluster", "0.5.0/pair", "0.5.0/backup-chain/restored", "0.6.0/single",
             "0.6.0/cluster", "0.6.0/pair", "0.6.0/backup-chain/restored", "0.7.0/single", "0.7.0/cluster",
-            "0.7.0/log-only", "0.7.0/log-only-cluster", "0.8.0/single", "0.8.0/cluster",
+            "0.7.0/log-only", "0.7.0/log-only-cluster", "0.8.0/single", "0.8.0/cluster", "0.9.0/single",
+            "0.9.0/cluster",
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
@@ -128,7 +129,8 @@ import Testing
             ("0.5.0/single", "etcd-format.snapshot.gz"), ("0.6.0/single", "martlet-format.snapshot"),
             ("0.6.0/single", "etcd-format.snapshot.gz"), ("0.7.0/single", "martlet-format.snapshot"),
             ("0.7.0/single", "etcd-format.snapshot.gz"), ("0.8.0/single", "martlet-format.snapshot"),
-            ("0.8.0/single", "etcd-format.snapshot.gz"),
+            ("0.8.0/single", "etcd-format.snapshot.gz"), ("0.9.0/single", "martlet-format.snapshot"),
+            ("0.9.0/single", "etcd-format.snapshot.gz"),
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
@@ -147,7 +149,8 @@ import Testing
             ("0.3.0", "plain"), ("0.3.0", "encrypted"), ("0.4.0", "plain"), ("0.4.0", "encrypted"), ("0.4.0", "timer"),
             ("0.4.0", "restored"), ("0.5.0", "plain"), ("0.5.0", "encrypted"), ("0.5.0", "timer"),
             ("0.5.0", "restored"), ("0.6.0", "plain"), ("0.6.0", "encrypted"), ("0.6.0", "timer"),
-            ("0.6.0", "restored"), ("0.7.0", "plain"), ("0.8.0", "plain"), ("0.8.0", "rescued"),
+            ("0.6.0", "restored"), ("0.7.0", "plain"), ("0.8.0", "plain"), ("0.8.0", "rescued"), ("0.9.0", "plain"),
+            ("0.9.0", "rescued"),
         ])
     func chain(_ release: String, kind: String) async throws {
         let released = try ReleasedState("\(release)/backup-chain/\(kind)")
@@ -169,6 +172,29 @@ import Testing
                 ["--endpoints", earlier.endpoint] + user, with: "expected-at-\(revision).json.gz")
             await earlier.discard()
         }
+        folder.remove()
+    }
+
+    @Test("backups that were thinned for space restore both sides of their gap, and nothing within it")
+    func thinnedChain() async throws {
+        let released = try ReleasedState("0.9.0/backup-chain/thinned")
+        let folder = try TestDirectory("released")
+        try await unpack("place.tar.gz", of: released, into: folder)
+        let client = try Binaries.martlet() + "ctl"
+        let place = folder.path("place")
+        try await succeed([client, "backup", "verify", place])
+
+        for (moment, file) in [([], "expected.json.gz"), (["--to-revision", "12"], "expected-at-12.json.gz")] {
+            let server = try await restored([place] + moment, to: folder.path(file + ".data"))
+            try await released.compareKeys(["--endpoints", server.endpoint, "--user", "root:rootpw"], with: file)
+            await server.discard()
+        }
+
+        let gap = folder.path("gap")
+        let refusal = try await Shell.run([client, "snapshot", "restore", place, "--to-revision=14", "--data-dir", gap])
+        #expect(refusal.exitStatus != 0)
+        #expect(refusal.errors.contains("only snapshots are kept for that period"))
+        #expect(!FileManager.default.fileExists(atPath: gap + "/member"))
         folder.remove()
     }
 

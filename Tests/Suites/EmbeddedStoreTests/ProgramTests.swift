@@ -1,19 +1,15 @@
 import Foundation
 import MartletRepository
 import MartletTestSupport
-import ProgramOfRelease1
 import ProgramOfRelease2
 import ProgramOfRelease3
-import ProgramOfRelease5
-import ProgramOfRelease6
-import ProgramOfRelease7
-import ProgramOfRelease8
+import ProgramsOfReleases
 import ResourceStore
 import Testing
 
 @testable import ManualExamples
 
-/// Runs the programs in Tests/Support/Programs. Each is a target of its own, so it sees only what it imports.
+/// Runs the programs in Tests/Support/Programs. Only those with the same imports share a target.
 @Suite(.timeLimit(.minutes(5))) struct ProgramTests {
     @Test("a program of 0.1.0 runs")
     func firstRelease() async throws {
@@ -60,6 +56,16 @@ import Testing
             "created by nobody", "modified by nobody", "shows the level: true", "watched: 5", "exported: 1",
         ]
         #expect(seen == expected)
+    }
+
+    @Test("a program of 0.9.0 runs")
+    func ninthRelease() async throws {
+        let directory = try TestDirectory("program")
+        defer { directory.remove() }
+
+        let seen = try await runDecoding(exportingTo: directory.root)
+
+        #expect(seen == ["ConfigMap web", "#15 is field 15 at depth 0", "omitted: 1", "secrets: 1"])
     }
 
     @Test("the manual's Widget example is a whole file that runs")
