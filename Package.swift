@@ -357,17 +357,16 @@ let package = Package(
         tests("SerialRun", in: "Support", ["CMartletSerialRun"]),
 
         library("MartletRepository", [], in: "Tests/Support"),
-        library("MartletLongSearch", [], in: "Tests/Support"),
         tests("PrimitivesTests", in: "Computing", ["MartletPrimitives"]),
         tests(
             "WireTests", in: "Computing",
             [
-                "MartletCodecFuzzing", "MartletEtcdAPI", "MartletLongSearch", "MartletPrimitives", "MartletWire",
+                "MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletRepository", "MartletWire",
                 protobuf,
             ]),
         tests(
             "RaftCoreTests", in: "Computing",
-            ["MartletLongSearch", "MartletPrimitives", "MartletRaftCore", "MartletRepository", "MartletStateSearch"],
+            ["MartletPrimitives", "MartletRaftCore", "MartletRepository", "MartletStateSearch"],
             resources: [.copy("Data")]),
         tests(
             "WriteAheadLogTests", in: "Computing",
@@ -384,9 +383,8 @@ let package = Package(
         tests(
             "SnapshotsTests", in: "Computing",
             [
-                "MartletClient", "MartletEtcdAPI", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore",
-                "MartletMVCC", "MartletPrimitives", "MartletServer", "MartletSnapshots", "MartletStateMachine",
-                "MartletSystemIO", "MartletTransport", "MartletWire", logging, nio, posix,
+                "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC", "MartletPrimitives",
+                "MartletSnapshots", "MartletSystemIO",
             ]),
         tests(
             "EtcdFormatsTests", in: "Computing",
@@ -419,8 +417,8 @@ let package = Package(
         tests(
             "MemberCoreTests", in: "Computing",
             [
-                "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletLongSearch",
-                "MartletMVCC", "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletSimulator",
+                "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC",
+                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletRepository", "MartletSimulator",
                 "MartletSnapshots", "MartletStateMachine", "MartletWire", "MartletWriteAheadLog",
             ]),
         tests(
@@ -446,7 +444,7 @@ let package = Package(
         tests(
             "SimulatorTests", in: "Computing",
             [
-                "MartletLongSearch", "MartletMemberCore", "MartletPrimitives", "MartletRaftCore",
+                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletRepository",
                 "MartletServerProcesses", "MartletSimulator", "MartletStateMachine",
             ]),
         tests(
@@ -518,10 +516,11 @@ let package = Package(
         tests(
             "ServerUnitTests", in: "Units",
             [
-                "MartletBackups", "MartletDiagnosis", "MartletEtcdAPI", "MartletMemberCore", "MartletPeers",
-                "MartletPrimitives", "MartletRepository", "MartletServer", "MartletServerProcesses",
-                "MartletStateMachine", "MartletTestSupport", "MartletTransport", "MartletYAML", concurrencyHelpers,
-                logging, nio, posix, protobuf,
+                "MartletBackups", "MartletClient", "MartletDiagnosis", "MartletEtcdAPI", "MartletFakes",
+                "MartletIOInterfaces", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives",
+                "MartletRepository", "MartletServer", "MartletServerProcesses", "MartletSnapshots",
+                "MartletStateMachine", "MartletSystemIO", "MartletTestSupport", "MartletTransport", "MartletWire",
+                "MartletYAML", concurrencyHelpers, logging, nio, posix, protobuf,
             ]),
         tests(
             "ServerTests", in: "Servers",

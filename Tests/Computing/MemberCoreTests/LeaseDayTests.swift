@@ -1,7 +1,7 @@
 import MartletLeasing
-import MartletLongSearch
 import MartletMemberCore
 import MartletPrimitives
+import MartletRepository
 import MartletSimulator
 import MartletWriteAheadLog
 import Testing

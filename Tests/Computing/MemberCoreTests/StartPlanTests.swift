@@ -1,6 +1,6 @@
-import MartletLongSearch
 import MartletMemberCore
 import MartletPrimitives
+import MartletRepository
 import MartletStateMachine
 import Testing
 

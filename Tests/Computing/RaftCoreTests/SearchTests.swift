@@ -1,5 +1,4 @@
 import Foundation
-import MartletLongSearch
 import MartletPrimitives
 import MartletRaftCore
 import MartletRepository

@@ -1,7 +1,7 @@
 import Foundation
-import MartletLongSearch
 import MartletPrimitives
 import MartletRaftCore
+import MartletRepository
 import Testing
 
 /// Checks the properties of figure 3 of the paper with many seeds, and that the cluster works again when the faults

@@ -1,6 +1,6 @@
 import Foundation
-import MartletLongSearch
 import MartletPrimitives
+import MartletRepository
 import MartletServerProcesses
 import MartletSimulator
 import Testing

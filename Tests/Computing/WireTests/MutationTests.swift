@@ -1,6 +1,6 @@
 import MartletCodecFuzzing
-import MartletLongSearch
 import MartletPrimitives
+import MartletRepository
 import SwiftProtobuf
 import Testing
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Regenerates ../Generated from the .proto files here, and the raftpb messages that only the tests use.
+# Regenerates ../Generated from the .proto files here, and the messages that only the tests use.
 # Needs on PATH: protoc (3.21 or later) and protoc-gen-swift of the swift-protobuf version in Package.resolved
 # (in a checkout of it: swift build -c release --product protoc-gen-swift).
 set -eu
@@ -23,3 +23,7 @@ generate() { # OUTPUT VISIBILITY FILE...
 
 generate "$generated" Package $(find . -name '*.proto' ! -path './raftpb/*' | sed 's|^\./||' | LC_ALL=C sort)
 generate "$tests" Internal raftpb/raft.proto
+
+# The payloads of log entries contain the API's requests, so they are generated with those. No binary uses them.
+mv "$generated/etcdserverpb_raft_internal.pb.swift" "$generated/membershippb_membership.pb.swift" "$tests"
+sed -i '/^package import SwiftProtobuf$/i package import MartletEtcdAPI' "$tests/etcdserverpb_raft_internal.pb.swift"

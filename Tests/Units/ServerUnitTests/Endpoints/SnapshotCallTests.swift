@@ -157,7 +157,9 @@ private final class SnapshotDispatcher: RPCDispatcher {
             #expect(bytes.count % 512 == 32)
 
             let target = MemoryBackend()
-            let status = try restore(bytes, into: target, &random, piecesMax: 50_000)
+            let restore = try SnapshotRestore(into: target)
+            try restore.append(Bytes(bytes))
+            let status = try restore.finish()
             #expect(status.digest != nil)
             #expect(status.revision == revision)
             #expect(status.header.memberID == member.server.stateMachine.identity.memberID)

@@ -10,6 +10,7 @@
 
 // The payload of log entries.
 
+package import MartletEtcdAPI
 package import SwiftProtobuf
 
 // If the compiler emits an error on this type, it is because this file
