@@ -228,7 +228,8 @@ test-servers: libraries
 	@$(STEP) "make run" ./scripts/test-installation --pattern last_readme.py
 
 # The conformance suite runs one case at a time, and mostly waits, so these two run side by side.
-CONFORM := $(RELEASE)/martlet-conformance --server-command $(RELEASE)/martlet --cases conformance/cases --quiet
+CONFORM := $(RELEASE)/martlet-conformance --server-command $(RELEASE)/martlet --cases conformance/cases --quiet \
+    --strict-watches
 .PHONY: test-suites test-conformance
 test-suites:
 	@$(STEP) suites $(TEST) suites $(call only,$(SUITES))

@@ -20,6 +20,7 @@ package enum QuickRun {
         var options = RunOptions()
         options.launcher = launcher
         options.model.duration = .seconds(3)
+        options.model.excusesWatchRace = server != "martlet"
         options.deviations = try Deviations(
             file: casesDirectory + "/../deviations.yaml", server: server)
 

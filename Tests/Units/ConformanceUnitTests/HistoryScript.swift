@@ -9,6 +9,8 @@ final class HistoryScript {
 
     var history = History(witnessedRevision: 1000)
     var now = Duration.zero
+    /// The time at which the store has confirmed the following watches; nil for just before their events.
+    var confirmation: Duration?
 
     init() {
         write("old", ifAt: 0, .succeeded(revision: 10))
@@ -41,7 +43,8 @@ final class HistoryScript {
     ) {
         let lease = ttl.map { History.Lease(id: 1, ttl: $0, requested: now) }
         let write = History.Write(
-            client: 0, span: nextSpan(), key: key, expected: expected, content: value.map(Self.content), lease: lease,
+            client: "client 0", span: nextSpan(), key: key, expected: expected, content: value.map(Self.content),
+            lease: lease,
             outcome: outcome)
         history.writes.append(write)
     }
@@ -54,13 +57,14 @@ final class HistoryScript {
         let page = rows.map {
             History.Page(revision: header, rows: $0, count: count ?? Int64($0.count), hasMore: hasMore)
         }
-        let read = History.Read(client: 0, span: nextSpan(), query: query, page: page)
+        let read = History.Read(client: "client 0", span: nextSpan(), query: query, page: page)
         history.reads.append(read)
     }
 
     /// The empty prefix makes the watch the witness.
     func watch(_ prefix: String = "pods/", from start: Int64, _ messages: History.Delivery.Message...) {
-        let watch = History.Watch(client: 0, keys: .under(prefix), start: start)
+        let watch = History.Watch(
+            client: "client 0", keys: .under(prefix), start: start, confirmed: confirmation ?? now)
         let time = nextSpan().end
         history.watches.append(messages.map { History.Delivery(watch: watch, time: time, message: $0) })
     }

@@ -8,7 +8,9 @@ extension ConformanceUnitTests {
         private let old = HistoryScript.row("old", 10)
         private let new = HistoryScript.row("new", 20)
 
-        private var violatedSoFar: Set<Property> { Set(ModelCheck.violations(in: script.history).map(\.property)) }
+        private var violatedSoFar: Set<Property> {
+            Set(ModelCheck.violations(in: script.history, excusesWatchRace: true).map(\.property))
+        }
 
         /// The properties that are violated if these calls follow those of `script`, which stays as it was.
         private func violated(by calls: (HistoryScript) -> Void) -> Set<Property> {
@@ -96,6 +98,25 @@ extension ConformanceUnitTests {
 
             for _ in 0..<76 { script.watch(from: 11, script.update) }
             #expect(violatedSoFar == [])
+        }
+
+        @Test func theRaceExcusesNoChangeAfterTheConfirmation() {
+            let earlier = HistoryScript.event("new", 20, after: "old", hasPrevious: false)
+            let later = HistoryScript.event("newer", 30, after: "new", hasPrevious: false)
+            script.confirmation = script.now
+            script.write("newer", ifAt: 20, .succeeded(revision: 30))
+            #expect(violated { $0.watch(from: 11, earlier) } == [])
+            #expect(violated { $0.watch(from: 11, earlier, later) } == [.eventContent])
+
+            // The write is still in flight at this time.
+            script.confirmation = script.now - .milliseconds(500)
+            #expect(violated { $0.watch(from: 11, earlier, later) } == [])
+        }
+
+        @Test func theStrictCheckExcusesNoWatch() {
+            script.watch(from: 11, HistoryScript.event("new", 20, after: "old", hasPrevious: false))
+
+            #expect(ModelCheck.violations(in: script.history).map(\.property) == [.eventContent])
         }
 
         @Test func theWitnessDecidesAnUnknownOutcome() {

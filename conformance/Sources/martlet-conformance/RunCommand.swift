@@ -45,6 +45,8 @@ struct RunCommand: AsyncParsableCommand {
             "A shell command that kills the store at --endpoints, starts it in the background, and exits. "
                 + "The model check runs it under load.", valueName: "command"))
     var restartCommand: String?
+    @Flag(help: "The model check also demands the previous values of a watch's first events, which etcd can lose.")
+    var strictWatches = false
     @Flag(help: "Stop at the first failure of a required case.")
     var failFast = false
     @Flag(help: "No progress display.")
@@ -118,6 +120,7 @@ struct RunCommand: AsyncParsableCommand {
         for case (let name, let value?) in values { words += [name, value] }
         if members > 1 { words += ["--members", "\(members)"] }
         if exclusive { words.append("--exclusive") }
+        if strictWatches { words.append("--strict-watches") }
         if .seconds(timeout) != RunOptions().patience { words += ["--timeout", "\(timeout)"] }
         if seed != ModelOptions().seed { words += ["--seed", "\(seed)"] }
         if .seconds(duration) != ModelOptions().duration { words += ["--duration", "\(duration)"] }
@@ -132,6 +135,7 @@ struct RunCommand: AsyncParsableCommand {
         options.seed = seed
         options.duration = .seconds(duration)
         options.restartCommand = restartCommand
+        options.excusesWatchRace = !strictWatches
         return options
     }
 

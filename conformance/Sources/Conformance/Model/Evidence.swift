@@ -16,11 +16,11 @@ extension History.Remark: Evidence {}
 
 extension History.Write: Evidence {
     var request: String {
-        guard let content else { return "client \(client): delete \(key) if its revision is \(expected)" }
+        guard let content else { return "\(client): delete \(key) if its revision is \(expected)" }
 
         let value = "\(content)" + (lease.map { " with \($0)" } ?? "")
-        if expected == 0 { return "client \(client): create \(key) as \(value)" }
-        return "client \(client): update \(key) to \(value) if its revision is \(expected)"
+        if expected == 0 { return "\(client): create \(key) as \(value)" }
+        return "\(client): update \(key) to \(value) if its revision is \(expected)"
     }
 
     var response: String {
@@ -35,7 +35,7 @@ extension History.Write: Evidence {
 }
 
 extension History.Read: Evidence {
-    var request: String { "client \(client): \(query)" }
+    var request: String { "\(client): \(query)" }
 
     var response: String {
         guard let page else { return "the revision has been compacted" }
@@ -89,7 +89,7 @@ extension History.Query: CustomStringConvertible {
 }
 
 extension History.Watch: CustomStringConvertible {
-    var description: String { "client \(client): watch of \(keys) from revision \(start)" }
+    var description: String { "\(client): watch of \(keys) from revision \(start)" }
 }
 
 extension History.Event: CustomStringConvertible {

@@ -78,7 +78,7 @@ struct History: Sendable {
             case unknown
         }
 
-        var client: Int
+        var client: String
         var span: Span
         var key: String
         /// The mod revision that the key must have; 0 for a creation.
@@ -117,7 +117,7 @@ struct History: Sendable {
     }
 
     struct Read: Sendable {
-        var client: Int
+        var client: String
         var span: Span
         var query: Query
         /// Nil if the store has refused the revision as compacted.
@@ -125,9 +125,11 @@ struct History: Sendable {
     }
 
     struct Watch: Sendable {
-        var client: Int
+        var client: String
         var keys: Keys
         var start: Int64
+        /// The time at which the client has seen the store's confirmation of the watch.
+        var confirmed = Duration.zero
 
         var isWitness: Bool { keys.prefix == "" }
     }

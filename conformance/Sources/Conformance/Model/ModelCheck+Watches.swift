@@ -104,7 +104,9 @@ extension ModelCheck {
             return
         } else if event.previous != nil {
             problem = "has a wrong previous pair"
-        } else if mayBeCompacted(event.revision - 1, at: delivery.time) || excuseBareStart(&cursor) {
+        } else if mayBeCompacted(event.revision - 1, at: delivery.time) {
+            return
+        } else if excuseBareStart(event, of: delivery.watch, &cursor) {
             return
         } else {
             problem = "has no previous pair"
@@ -115,8 +117,14 @@ extension ModelCheck {
             [before?.cause, change.cause, delivery])
     }
 
-    private mutating func excuseBareStart(_ cursor: inout Cursor) -> Bool {
-        if cursor.hasHadPreviousPair { return false }
+    /// etcd notes `prev_kv` before it confirms a watch, so its race cannot touch a change that is made later.
+    private mutating func excuseBareStart(
+        _ event: History.Event, of watch: History.Watch, _ cursor: inout Cursor
+    ) -> Bool {
+        guard excusesWatchRace, !cursor.hasHadPreviousPair else { return false }
+
+        let revisionsAtConfirmation = window(of: History.Span(start: watch.confirmed, end: watch.confirmed))
+        guard event.revision <= revisionsAtConfirmation.upperBound else { return false }
 
         if !cursor.hasBareStart { bareStartCount += 1 }
         cursor.hasBareStart = true

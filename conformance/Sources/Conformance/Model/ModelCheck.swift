@@ -5,6 +5,8 @@
 /// with the result. Only the fields that an API server reads are compared.
 struct ModelCheck {
     let history: History
+    /// See `ModelOptions.excusesWatchRace`.
+    let excusesWatchRace: Bool
     let floor: RevisionFloor<Duration, any Evidence>
     /// The witness's events.
     let witnessed: [(event: History.Event, delivery: History.Delivery)]
@@ -18,8 +20,8 @@ struct ModelCheck {
     var bareStartCount = 0
     private var findings = Findings()
 
-    static func violations(in history: History) -> [Violation] {
-        var check = ModelCheck(history)
+    static func violations(in history: History, excusesWatchRace: Bool = false) -> [Violation] {
+        var check = ModelCheck(history, excusesWatchRace: excusesWatchRace)
         check.replayWrites()
 
         for write in history.writes { check.checkRefusal(write) }
@@ -28,8 +30,9 @@ struct ModelCheck {
         return check.findings.violations
     }
 
-    private init(_ history: History) {
+    private init(_ history: History, excusesWatchRace: Bool) {
         self.history = history
+        self.excusesWatchRace = excusesWatchRace
         uncertainKeys = Set(history.writes.filter { $0.isUnknown || $0.lease != nil }.map(\.key))
         puts = history.writes.filter { $0.revision != nil && $0.content != nil }
             .sorted { $0.span.start < $1.span.start }

@@ -9,6 +9,8 @@ package struct ModelOptions: Sendable {
     package var duration = ModelRun.roundDuration
     /// A shell command that kills the store and starts it again.
     package var restartCommand: String?
+    /// Lets a few watches lack the previous pairs of changes from before their confirmation, as etcd's do.
+    package var excusesWatchRace = false
 
     package init() {}
 }
@@ -124,7 +126,8 @@ package final class ModelRun: Sendable {
 
     private func check(_ recorded: Recorder.State, seed: UInt64) {
         let history = recorded.history
-        let violations = ModelCheck.violations(in: history) + recorded.findings.violations
+        var violations = ModelCheck.violations(in: history, excusesWatchRace: options.excusesWatchRace)
+        violations += recorded.findings.violations
 
         state.withLock { state in
             for violation in violations where !state.fatal.contains(violation.property) {

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletClient
 import MartletEtcdAPI
 import MartletTransport
 import MartletWire
@@ -26,11 +27,14 @@ struct RecordingClient: Sendable {
 
     /// It also chooses the endpoint.
     let number: Int
+    /// The client's number and endpoint, as a violation shows them.
+    let title: String
     let recorder: Recorder
     let target: Target
 
     init(_ number: Int, _ recorder: Recorder, like other: Target) {
         self.number = number
+        title = "client \(number) at \(other.endpoints[number % other.endpoints.count])"
         self.recorder = recorder
         target = Target(Target(endpoints: other.endpoints, tls: other.tls), guardedBy: other.requestGuard)
     }
@@ -63,7 +67,7 @@ struct RecordingClient: Sendable {
             operation.requestPut.lease = lease?.id ?? 0
         }
         var write = History.Write(
-            client: number, span: recorder.span(since: recorder.now), key: name, expected: expected,
+            client: title, span: recorder.span(since: recorder.now), key: name, expected: expected,
             content: value.map(History.Content.init), lease: lease, outcome: .unknown)
 
         do throws(RPCStatus) {
@@ -114,7 +118,7 @@ struct RecordingClient: Sendable {
             recorder.with { $0.leases[ttl] = lease }
             return lease
         } catch {
-            await recorder.note(error, of: "client \(number): grant a lease of \(ttl) s", since: start)
+            await recorder.note(error, of: "\(title): grant a lease of \(ttl) s", since: start)
             return nil
         }
     }
@@ -132,7 +136,7 @@ struct RecordingClient: Sendable {
         } catch {
             // An API server compacts a revision of five minutes ago, so a store may find this one too new.
             if error.message == Self.futureText { return }
-            await recorder.note(error, of: "client \(number): compact at revision \(revision)", since: start)
+            await recorder.note(error, of: "\(title): compact at revision \(revision)", since: start)
         }
     }
 
@@ -149,12 +153,12 @@ struct RecordingClient: Sendable {
             if query.form == .stream, error.code == .unimplemented { return .refused }
             if isFuture, error.message == Self.futureText { return .refused }
             if error.message != Self.compactedText {
-                if await recorder.note(error, of: "client \(number): \(query)", since: start) { return .outage }
+                if await recorder.note(error, of: "\(title): \(query)", since: start) { return .outage }
                 return .refused
             }
         }
 
-        let read = History.Read(client: number, span: recorder.span(since: start), query: query, page: page)
+        let read = History.Read(client: title, span: recorder.span(since: start), query: query, page: page)
         if isFuture {
             recorder.report(Violation(.freshReads, "a future revision was not refused as such", [read]))
             return .refused

@@ -33,7 +33,7 @@ final class WatchSession {
         self.isCache = isCache
         recorder = client.recorder
         entries = watches.map {
-            Entry(watch: History.Watch(client: client.number, keys: $0.keys, start: $0.start), reach: $0.start - 1)
+            Entry(watch: History.Watch(client: client.title, keys: $0.keys, start: $0.start), reach: $0.start - 1)
         }
     }
 
@@ -150,6 +150,7 @@ final class WatchSession {
     private func take(_ response: Etcdserverpb_WatchResponse) async throws {
         if response.created, let index = entries.firstIndex(where: { $0.id == nil }) {
             entries[index].id = response.watchID
+            entries[index].watch.confirmed = recorder.now
             await createNext()
         }
 
