@@ -4,7 +4,7 @@ package import NIOCore
 import NIOHTTP1
 import NIOPosix
 
-/// HTTP/1.1 for probes, metrics and tests. Each call uses a connection of its own.
+/// HTTP/1.1 for probes, metrics, notifications and certificates. Each call uses a connection of its own.
 package enum HTTPClient {
     package struct Request: Sendable {
         package var method: String

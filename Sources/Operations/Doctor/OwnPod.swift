@@ -56,20 +56,24 @@ package struct OwnPod {
     private func adviceOnMembers(_ finding: Finding, _ pod: String) -> Advice? {
         let startsService = finding.command.hasPrefix("systemctl ")
         let ofMajority = following("A majority is lost")
+        // The pod of a dead node stays in Terminating, and keeps its claim from being deleted.
+        let ofDeadNode = "If a pod's node is dead for good, switch it off, and run `kubectl delete node NODE`."
+        let ofLostVolumes = "\(ofDeadNode) Keep all volumes. If two are lost, \(ofMajority)."
 
         switch Rule(rawValue: finding.rule) {
         case .unreachable:
-            return ("Keep all volumes. If two are lost, \(ofMajority). The log names the cause:", logs(of: pod))
+            return ("\(ofLostVolumes) The log names the cause:", logs(of: pod))
         case .endpointUnreachable:
             return ("After its start, a member serves clients only once it has a quorum. See its log:", logCommand)
         case .quorumLost where startsService:
-            return ("Keep all volumes. If two are lost, \(ofMajority). Check the other pods:", listing)
+            return ("\(ofLostVolumes) Check the other pods:", listing)
         case .quorumAtRisk where startsService, .memberDown where startsService:
             let remedy = "If its volume is lost, \(following("Replace a volume")). This shows why the pod is down:"
-            return (remedy, "\(kubectl) describe pod \(pod)")
+            return ("\(ofDeadNode) \(remedy)", "\(kubectl) describe pod \(pod)")
         case .recovering where finding.severity == .critical:
             return (
-                "Wait until all pods run. If two volumes are lost, this discards the writes that only those had:",
+                "Wait until all pods run. If two volumes are lost, and the backups are newer than the third, "
+                    + "\(following("Restore a backup")). Otherwise this discards the writes that only those two had:",
                 "\(kubectl) exec \(pod) -- martletctl member accept-data-loss --data-dir \(Self.dataDirectory)"
             )
         case .emptyDisk:

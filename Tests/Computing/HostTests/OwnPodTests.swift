@@ -21,6 +21,17 @@ import Testing
         #expect(pod?.adapted(finding).command == expected)
     }
 
+    @Test(arguments: [Rule.unreachable, .quorumLost, .quorumAtRisk, .memberDown])
+    func aDeadNodeGoesBeforeItsVolume(rule: Rule) throws {
+        let environment = ["ETCD_STATEFULSET_NAMESPACE": "a", "POD_NAME": "my-store-0"]
+        let pod = OwnPod(environment: { environment[$0] })
+        let finding = Finding(.critical, rule, "", why: "", remedy: "", command: "systemctl start martlet")
+
+        let remedy: String = try #require(pod).adapted(finding).remedy
+
+        #expect(remedy.hasPrefix("If a pod's node is dead for good, switch it off, and run `kubectl delete node"))
+    }
+
     @Test func anotherPodKeepsTheUsualCommands() {
         let pod = OwnPod(environment: { ["POD_NAME": "etcd-0"][$0] })
         #expect(pod == nil)
