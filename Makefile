@@ -4,8 +4,7 @@ PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev l
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
 TEST_PACKAGES  := etcd-client nghttp2-client openssl python3-pip python3-yaml curl iproute2 procps age sqlite3 \
     libfaketime strace
-SYSTEM_PACKAGES := mmdebstrap systemd-container $(CONSOLE_PACKAGES)
-ETCD_VERSION   := 3.5.1
+HOST_PACKAGES  := mmdebstrap systemd-container
 REFERENCE      := .build/reference
 
 # There are three builds. Each has one directory and one set of flags, so no command makes another compile again.
@@ -97,7 +96,7 @@ shipped: libraries $(LINK)/replacements.o
 # The server embeds the console's plot library. SwiftPM does not notice that a missing one has been installed.
 EMBEDDER := Sources/Server/CConsolePage/files.c
 libraries:
-	@./scripts/dependencies $(PACKAGES)
+	@./scripts/dependencies --swift $(PACKAGES)
 	@find /usr/share/javascript/dygraphs/dygraph.min.js -cnewer $(EMBEDDER) -exec touch $(EMBEDDER) \;
 
 # The linker finds three libraries in $(LINK) first, where a line of text leads it to the static one.
@@ -139,6 +138,18 @@ release: libraries site
 	@$(MAKE) --no-print-directory package-conformance
 	./packaging/pin-dependencies --check
 	./packaging/collect-release .build/download $(ARCHES)
+
+# This machine's packages and image from the pinned dependencies, after the conformance suite and the k3s in K3S have run
+# on those very files. The release workflow publishes the results of an amd64 and an arm64 runner.
+.PHONY: release-candidate
+release-candidate: libraries
+	@test -x "$(K3S)" || { echo "name a k3s binary: make release-candidate K3S=PATH"; exit 2; }
+	./packaging/pin-dependencies
+	@$(MAKE) --no-print-directory all-packages
+	./packaging/pin-dependencies --check
+	{ swift --version 2>&1; clang --version | sed -n 1p; } >.build/packages/martlet-compilers-linux-$(ARCH).txt
+	./packaging/check-packages .build/packages
+	@$(MAKE) --no-print-directory --assume-old=package --assume-old=image test-k3s
 
 # Checks the files in .github/workflows.
 .PHONY: lint-workflows
@@ -225,7 +236,7 @@ test-servers: libraries
 	@$(STEP) "make cluster" ./scripts/cluster --check
 	@$(STEP) trace ./scripts/test-trace
 	@$(STEP) "build: make run" $(MAKE) --no-print-directory dev-build
-	@$(STEP) "make run" ./scripts/test-installation --pattern last_readme.py
+	@MARTLET_DOWNLOADS=none $(STEP) "make run" ./scripts/test-installation --pattern last_readme.py
 
 # The conformance suite runs one case at a time, and mostly waits, so these two run side by side.
 CONFORM := $(RELEASE)/martlet-conformance --server-command $(RELEASE)/martlet --cases conformance/cases --quiet \
@@ -243,9 +254,11 @@ test-system: libraries
 	    $(STEP) "build: the packages" $(MAKE) --no-print-directory all-packages; status=$$?; wait $$! && exit $$status
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
 
-.PHONY: all-packages
-all-packages: libraries $(LINK)/replacements.o
+.PHONY: all-programs all-packages
+all-programs: libraries $(LINK)/replacements.o
 	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
+
+all-packages: all-programs
 	@$(MAKE) --no-print-directory --assume-old=build --assume-old=shipped package image package-conformance
 
 # scripts/tiers builds these while the tests of `test-system` wait.
@@ -260,7 +273,7 @@ server-downloads: reference
 	@./scripts/conda-install .build/minio minio-server
 
 downloads: reference
-	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
+	@./scripts/dependencies $(TEST_PACKAGES) $(HOST_PACKAGES) $(CONSOLE_PACKAGES)
 	@./scripts/kubernetes --prepare
 	@if ./scripts/rights mounts; then ./scripts/test-installation --prepare; fi
 
@@ -281,14 +294,13 @@ test-operation:
 .PHONY: test-k3s
 test-k3s: package image
 	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
-	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
-	@./scripts/dependencies containerd
+	@./scripts/dependencies $(TEST_PACKAGES) $(HOST_PACKAGES) containerd
 	K3S=$(abspath $(K3S)) ./scripts/test-k3s
 
 # The Helm chart under a real kubelet and CoreDNS, beginning with the released chart.
 .PHONY: test-chart
 test-chart: image package server-downloads
-	@./scripts/dependencies $(SYSTEM_PACKAGES)
+	@./scripts/dependencies $(HOST_PACKAGES)
 	MARTLET_PODS=1 ./scripts/test-installation --pattern pods_chart.py
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
@@ -314,8 +326,7 @@ screenshots: build
 	MARTLET_PLOT_SAMPLES=24 ./scripts/test-console -k test_troubled_cluster
 	cp .build/screenshots/*.png docs/images/
 
-test-programs: libraries $(LINK)/replacements.o
-	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
+test-programs: all-programs
 	$(call tests,dev,$(NETWORK) $(SUITES) $(SERVERS))
 
 lint:
@@ -337,7 +348,7 @@ reference: $(REFERENCE)/etcd
 
 $(REFERENCE)/etcd:
 	@./scripts/dependencies $(PACKAGES) $(TEST_PACKAGES)
-	@./scripts/reference $(ETCD_VERSION) $(REFERENCE)
+	@./scripts/reference $(REFERENCE)
 
 BENCH = $(RELEASE)/martlet-bench
 # ETCD=PATH compares with another server.
@@ -357,7 +368,7 @@ bench-kubernetes: reference build
 .PHONY: bench-failover
 bench-failover: package image
 	@test -x "$(K3S)" || { echo "name a k3s binary: make bench-failover K3S=PATH"; exit 2; }
-	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
+	@./scripts/dependencies $(TEST_PACKAGES) $(HOST_PACKAGES)
 	K3S=$(abspath $(K3S)) ./scripts/test-installation --pattern bench_service_failover.py -k test_patient
 	K3S=$(abspath $(K3S)) ./scripts/test-installation --pattern bench_service_failover.py -k test_kubernetes
 
@@ -433,33 +444,71 @@ SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
 # The soak runs all tests of the tiers again, so that no long form of a test depends on a filter here.
 ENDLESS   := ClusterSoak|MigrationSoak
 NOT_AGAIN := --skip 'InRealTime|ServerTests.Differential|$(ENDLESS)'
-soak: export MARTLET_SOAK := 1
-soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
-soak: server-downloads downloads shipped sanitize
-	@$(MAKE) --no-print-directory upgrade all-tests
-	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
+
+# Each step is a target, such as soak-fuzz, and builds what it needs. A failure does not stop the later steps.
+SOAK_SWIFT := seeds timed units computing suites servers differential endless
+SOAK_STEPS := sanitize upgrade search $(SOAK_SWIFT) conformance conformance-3 kubernetes lives fixed-lives installation \
+    chart host-lives console undelete manifests fuzz new-seeds
+SOAK_TARGETS := $(addprefix soak-,$(SOAK_STEPS))
+.PHONY: $(SOAK_TARGETS)
+soak $(SOAK_TARGETS): export MARTLET_SOAK := 1
+soak $(SOAK_TARGETS): export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
+
+# FROM=STEP leaves the earlier steps out.
+FROM := $(firstword $(SOAK_STEPS))
+soak:
+	$(if $(filter $(FROM:soak-%=%),$(SOAK_STEPS)),,$(error FROM must be one of: $(SOAK_STEPS)))
+	@./scripts/tiers $$(printf '%s\n' $(SOAK_TARGETS) | sed -n '/^soak-$(FROM:soak-%=%)$$/,$$p')
+
+$(addprefix soak-,$(SOAK_SWIFT)): server-downloads all-programs all-tests
+$(addprefix soak-,kubernetes lives console undelete manifests): downloads all-programs
+$(addprefix soak-,fixed-lives installation host-lives): downloads all-packages
+
+soak-sanitize: server-downloads sanitize
+soak-upgrade: server-downloads upgrade
+soak-chart: test-chart
+soak-search: libraries
 	./scripts/raft-search --guards
 	./scripts/raft-search --deep
+soak-seeds:
+	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
+soak-timed:
 	$(TEST) timed --no-parallel --filter InRealTime
+soak-units:
 	$(TEST) long-units --no-parallel $(call only,$(UNITS) $(NETWORK)) $(NOT_AGAIN)
+soak-computing:
 	$(TEST) long-computing $(call only,$(COMPUTING) $(FIRST_STEPS)) $(NOT_AGAIN)
+soak-suites:
 	$(TEST) long-suites $(call only,$(SUITES)) $(NOT_AGAIN)
+soak-servers:
 	$(TEST) long-servers $(call only,$(SERVERS)) $(NOT_AGAIN)
+soak-differential:
 	$(TEST) differential --filter ServerTests.Differential
+soak-endless:
 	$(TEST) soak --filter '$(ENDLESS)'
+soak-conformance: all-programs
 	$(CONFORM) --seed $$(date +%s) --duration 120
+soak-conformance-3: all-programs
 	$(CONFORM) --seed $$(date +%s) --duration 120 --members 3
+soak-kubernetes:
 	./scripts/kubernetes --members 1 --check
+soak-lives:
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
-	@$(MAKE) --no-print-directory all-packages
-	@$(MAKE) --no-print-directory fixed-lives fixed-host-lives LIVES=soak-lives.txt
+soak-fixed-lives:
+	@$(MAKE) --no-print-directory --keep-going fixed-lives fixed-host-lives LIVES=soak-lives.txt
+soak-installation:
 	./scripts/test-installation
-	@$(MAKE) --no-print-directory test-chart
+soak-host-lives:
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
+soak-console:
 	./scripts/test-console
+soak-undelete:
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete
+soak-manifests:
 	MARTLET_MANIFEST_SEED=$$(date +%s) MARTLET_MANIFEST_VARIATIONS=132 ./scripts/test-manifests
+soak-fuzz:
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(SOAK_SECONDS),3600)
+soak-new-seeds:
 	@$(MAKE) --no-print-directory new-seeds SEED_SECONDS=$(SOAK_SECONDS)
 
 .PHONY: simulator
@@ -476,7 +525,7 @@ new-seeds: simulator
 # Coverage-guided fuzzing of codecs, connections and files. FUZZ_SECONDS=60 limits it; else until Ctrl-C.
 FUZZ_SECONDS := 0
 fuzz:
-	@./scripts/dependencies $(PACKAGES)
+	@./scripts/dependencies --swift $(PACKAGES)
 	MARTLET_FUZZ=1 $(SWIFT_BUILD) -c release --scratch-path .build-fuzz --product martlet-fuzz \
 	    -Xswiftc -sanitize=fuzzer,address -Xswiftc -enable-testing -Xswiftc -use-ld=lld
 	mkdir -p .build-fuzz/corpus

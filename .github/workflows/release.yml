@@ -11,23 +11,34 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
+  # Each architecture is built, and tested under k3s, on a runner of its own.
   build:
+    uses: ./.github/workflows/k3s.yml
+
+  collect:
+    needs: build
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 30
     outputs:
       image: ${{ steps.image.outputs.name }}
-    # The cross build runs its compiler in a root of its own.
     container:
       image: swift:6.3-bookworm
-      options: --privileged
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends make curl ca-certificates
       - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages-amd64
+          path: .build/packages
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages-arm64
+          path: .build-arm64/packages
       # A registry accepts only names in lower case.
       - id: image
         shell: bash
         run: echo "name=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
-      - run: make release
+      - run: make site && packaging/collect-release .build/download amd64 arm64
         env:
           IMAGE: ${{ steps.image.outputs.name }}
           TAG: ${{ github.ref_name }}
@@ -40,14 +51,14 @@ jobs:
           include-hidden-files: true
 
   publish:
-    needs: [test, build]
+    needs: [test, collect]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
       packages: write
     env:
       GH_TOKEN: ${{ github.token }}
-      IMAGE: ${{ needs.build.outputs.image }}
+      IMAGE: ${{ needs.collect.outputs.image }}
       TAG: ${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v4

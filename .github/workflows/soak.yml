@@ -15,7 +15,7 @@ jobs:
     # The tests mount disks and make namespaces.
     container:
       image: swift:6.3-bookworm
-      options: --privileged
+      options: --privileged --init --cgroupns host --shm-size 2g
     env:
       MARTLET_STRICT: "1"
     steps:

@@ -20,7 +20,7 @@ jobs:
     # The tests boot machines and mount disks.
     container:
       image: swift:6.3-bookworm
-      options: --privileged
+      options: --privileged --init --cgroupns host --shm-size 2g
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends make curl ca-certificates
       - uses: actions/checkout@v4

@@ -224,7 +224,9 @@ nothing under `helm template`. There, the API server protects the CA, the storag
 {{- end }}
 
 {{- if and (eq .values.mode "restore") (or $hasPods (not $isStopped)) }}
-  {{- fail "The members still run. Upgrade with mode=stop, wait until their pods are gone, and then restore." }}
+  {{- include "martlet.refuse" (list
+    "The members still run. If a pod's node is dead, switch it off, and run `kubectl delete node NODE`."
+    "Upgrade with mode=stop, wait until the pods are gone, and then restore.") }}
 {{- end }}
 
 {{- $isUnfinished := or (has "running" $restores) (gt (len (uniq $restores)) 1) }}
