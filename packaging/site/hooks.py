@@ -1,5 +1,6 @@
 """Hooks of MkDocs, which let it build a site from pages that are written for GitHub."""
 
+import posixpath
 import re
 from pathlib import Path
 from typing import Any
@@ -9,7 +10,6 @@ LIST_MARKER: re.Pattern[str] = re.compile(r"(-|\d+\.) ")
 PROJECT_PAGES: list[dict[str, str]] = [
     {"Changelog": "CHANGELOG.md"},
     {"Example manifests": "EXAMPLES.md"},
-    {"The conformance suite": "conformance/README.md"},
     {"The conformance report": "conformance/REPORT.md"},
     {"Contributing": "CONTRIBUTING.md"},
     {"Report a vulnerability": "SECURITY.md"},
@@ -23,7 +23,8 @@ def on_config(config: Any) -> None:
     config.nav = [{"Overview": "README.md"}, {"All pages": "docs/README.md"}]
     for part in index.split("\n## ")[1:]:
         title, _, table = part.partition("\n")
-        config.nav.append({title: [{link["text"]: f"docs/{link['path']}"} for link in LINK.finditer(table)]})
+        pages = [{link["text"]: posixpath.normpath(f"docs/{link['path']}")} for link in LINK.finditer(table)]
+        config.nav.append({title: pages})
     config.nav.append({"Project": PROJECT_PAGES})
 
     # The page for a missing address would need to know the site's own address.
@@ -53,6 +54,19 @@ def with_wide_lists(markdown: str) -> str:
     return "\n".join(lines)
 
 
+def from_docc(markdown: str, directory: Path) -> str:
+    """Turns DocC's links to articles into Markdown's. The site has no pages for symbols, so those become code."""
+
+    def link(article: re.Match[str]) -> str:
+        heading: str = (directory / f"{article[1]}.md").read_text(encoding="utf-8").partition("\n")[0]
+        return f"[{heading.removeprefix('# ')}]({article[1]}.md)"
+
+    markdown = markdown.partition("\n## Topics\n")[0]
+    markdown = re.sub(r"^# ``(\w+)``", r"# The Swift library \1", markdown)
+    markdown = re.sub(r"(?<!`)``([^`\s]+)``", lambda symbol: f"`{symbol[1].replace('/', '.')}`", markdown)
+    return re.sub(r"<doc:(\w+)>", link, markdown)
+
+
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     def unlink_directory(link: re.Match[str]) -> str:
         """A static site has no page for a directory."""
@@ -60,6 +74,8 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
             return link["text"]
         return link[0]
 
+    if page.file.src_uri.startswith("library/"):
+        markdown = from_docc(markdown, Path(page.file.abs_src_path).parent)
     return with_wide_lists(LINK.sub(unlink_directory, markdown))
 
 

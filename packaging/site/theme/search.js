@@ -11,7 +11,7 @@ const INTRODUCTION_WEIGHT = 1.1;
 // A match counts for less in a section that is long in comparison with this number of characters.
 const LONG_SECTION = 4000;
 // Most readers want a guide or the reference, so the internals and the project's pages rank lower.
-const MANUAL = /^docs\/(getting-started|operating|reference)\//;
+const MANUAL = /^(docs\/(getting-started|operating|reference)\/|library\/|conformance\/index)/;
 const BACKGROUND_WEIGHT = 0.6;
 
 // The words of a text, in lower case and without their most common endings.
@@ -25,8 +25,22 @@ function joined(words) {
   return ` ${words.join(" ")} `;
 }
 
+// A word that the manual lacks may be partly typed. It stands for the most frequent word that begins with it.
+function completed(word) {
+  if (sections.some((section) => section.words.includes(joined([word])))) return word;
+
+  const counts = new Map([[word, 0]]);
+  const pattern = new RegExp(` (${word}\\S+)`, "g");
+  for (const section of sections) {
+    for (const [, longer] of section.words.matchAll(pattern)) counts.set(longer, (counts.get(longer) ?? 0) + 1);
+  }
+  return [...counts.keys()].sort((first, second) => counts.get(second) - counts.get(first))[0];
+}
+
 function phrasesOf(query) {
   const words = stems(query);
+  if (words.length > 0) words.push(completed(words.pop()));
+
   const phrases = new Set();
   for (let length = 1; length <= PHRASE_WORDS_MAX; length++) {
     for (let start = 0; start + length <= words.length; start++) {
