@@ -117,10 +117,13 @@ package: shipped
 	@./scripts/dependencies build-essential debhelper help2man python3 $(CROSS_TOOLS)
 	@./packaging/package $(SCRATCH)/packages $(ARCH)
 
+.PHONY: conformance-program
+conformance-program: libraries $(LINK)/replacements.o
+	$(call programs,release,martlet-conformance)
+
 # The conformance suite with its cases, as a Debian package and a tarball in .build/packages/conformance.
 .PHONY: package-conformance
-package-conformance: libraries $(LINK)/replacements.o
-	$(call programs,release,martlet-conformance)
+package-conformance: conformance-program
 	@./scripts/dependencies dpkg-dev binutils
 	@./packaging/package-conformance $(RELEASE)/martlet-conformance .build/packages/conformance
 
@@ -259,7 +262,8 @@ all-programs: libraries $(LINK)/replacements.o
 	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
 
 all-packages: all-programs
-	@$(MAKE) --no-print-directory --assume-old=build --assume-old=shipped package image package-conformance
+	@$(MAKE) --no-print-directory $(addprefix --assume-old=,build shipped conformance-program) \
+	    package image package-conformance
 
 # scripts/tiers builds these while the tests of `test-system` wait.
 .PHONY: all-tests
