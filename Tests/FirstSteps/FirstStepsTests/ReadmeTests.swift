@@ -5,7 +5,7 @@ import Testing
 
 /// The README shows what the programs print. The servers have free ports, so the tests can run beside `make run`.
 @Suite(.besideOthers, .timeLimit(.minutes(20))) final class ReadmeTests {
-    private static let ofOneMember = ["Try it", "Store manifests"]
+    private static let ofOneMember = ["Try it", "Store manifests", "Save a snapshot"]
     private static let ofCluster = "Three members with mutual TLS"
 
     private let folder: TestDirectory
