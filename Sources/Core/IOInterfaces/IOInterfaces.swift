@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 // IOInterfaces: the protocols through which the core uses the operating system's files and monotonic clock.
 //
 // Production uses `SystemFileSystem` and `SystemClock`. Tests and the simulator use `MemoryFileSystem`, whose crashes
@@ -56,8 +58,9 @@ package protocol FileSystem: Sendable {
 
 /// The directory of a path: "." for a bare name, "/" for a name in the root.
 package func parentDirectory(of path: String) -> String {
-    guard let slash = path.lastIndex(of: "/") else { return "." }
-    return slash == path.startIndex ? "/" : String(path[..<slash])
+    guard let parent = path.prefix(beforeLastByte: "/") else { return "." }
+    if parent.isEmpty { return "/" }
+    return parent
 }
 
 /// One open file. Offsets and counts are bytes. After `close()` no other call is allowed.

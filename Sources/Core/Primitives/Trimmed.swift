@@ -1,8 +1,8 @@
 extension StringProtocol {
-    /// The text without white space at both ends.
+    /// The text without white space at both ends. An accent that follows a space stays.
     package var trimmed: String {
-        guard let first = firstIndex(where: { !$0.isWhitespace }), let last = lastIndex(where: { !$0.isWhitespace })
-        else { return "" }
-        return String(self[first...last])
+        var rest = Substring(self).unicodeScalars.drop { $0.properties.isWhitespace }
+        while rest.last?.properties.isWhitespace == true { rest = rest.dropLast() }
+        return String(rest)
     }
 }

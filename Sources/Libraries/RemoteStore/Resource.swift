@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// A resource type: the path of its objects in the store, and whether they have namespaces.
 public struct Resource: Sendable, Hashable {
     /// The API group, empty for the core group.
@@ -55,7 +57,7 @@ public struct Resource: Sendable, Hashable {
 
     /// The part of an API version before the slash; empty for the core group.
     package static func group(ofAPIVersion apiVersion: String) -> String {
-        apiVersion.contains("/") ? String(apiVersion.prefix { $0 != "/" }) : ""
+        apiVersion.contains("/") ? String(apiVersion.prefix(beforeByte: "/")) : ""
     }
 
     /// The plural of a word in lower case.
@@ -75,7 +77,7 @@ struct KeyLayout: Sendable, Hashable {
 
     /// Takes the API server's `--etcd-prefix`, with or without slashes at its ends.
     init(prefix: String) {
-        let parts = prefix.split(separator: "/")
+        let parts = prefix.split(atByte: "/")
         root = parts.isEmpty ? "/" : "/" + parts.joined(separator: "/") + "/"
     }
 

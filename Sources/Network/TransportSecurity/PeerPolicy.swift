@@ -1,4 +1,5 @@
 import CMartletOpenSSL
+import MartletPrimitives
 
 /// The conditions for a peer's certificate, in addition to a valid chain. It is a plain value, so that it can be tested
 /// without a handshake.
@@ -118,9 +119,9 @@ final class PeerVerifier {
         guard let certificate else { return error }
         if code == X509_V_ERR_CERT_NOT_YET_VALID {
             error.message +=
-                " (it is valid from \(CalendarText.day(certificate.notBefore)), and \(CalendarText.ownClock))"
+                " (it is valid from \(UTCTime.day(Int(certificate.notBefore))), and \(OwnClock.text))"
         } else if code == X509_V_ERR_CERT_HAS_EXPIRED {
-            error.message += " (it expired on \(CalendarText.day(certificate.notAfter)), and \(CalendarText.ownClock))"
+            error.message += " (it expired on \(UTCTime.day(Int(certificate.notAfter))), and \(OwnClock.text))"
             // OpenSSL checks a certificate's time only after its signature, so the name can be trusted.
             if X509_STORE_CTX_get_error_depth(store) == 0 {
                 error.expired = TLSError.Expired(commonName: name, notAfter: certificate.notAfter)

@@ -278,7 +278,7 @@ struct TLSSession: ~Copyable {
         let (text, alert) = TLSError.takeReason()
         if let refusal = verifier.refusal { return .failed(refusal) }
         if alert & 0xff == SSL3_AD_CERTIFICATE_EXPIRED {
-            let clocks = "by the other side's clock; \(CalendarText.ownClock)"
+            let clocks = "by the other side's clock; \(OwnClock.text)"
             return .failed(TLSError(.alert, "remote error: tls: \(text) (\(clocks))"))
         }
         if alert != 0 { return .failed(TLSError(.alert, "remote error: tls: \(text)")) }

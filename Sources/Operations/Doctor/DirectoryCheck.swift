@@ -285,17 +285,13 @@ package struct DirectoryCheck {
     }
 
     private func damage(_ rule: Rule, _ problem: String) -> Verdict {
-        func quoted(_ path: String) -> String {
-            "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#) + "'"
-        }
-
-        let log = logDirectory == data.layout.defaultLog ? "" : " --wal-dir " + quoted(logDirectory)
+        let log = logDirectory == data.layout.defaultLog ? "" : " --wal-dir " + shellWord(logDirectory)
         let finding = Finding(
             .critical, rule, problem, why: "The member cannot run on these files. Its disk may be failing.",
             remedy: "In a cluster, start the member: it repairs itself, or says why not. For a single member, restore "
                 + "a backup, or rescue what is intact. If its disk accepts no more writes, leave out --replace, and "
                 + "name an empty directory on a healthy disk in --data-dir:",
-            command: "martletctl snapshot restore --salvage \(quoted(directory)) --data-dir \(quoted(directory))"
+            command: "martletctl snapshot restore --salvage \(shellWord(directory)) --data-dir \(shellWord(directory))"
                 + "\(log) --replace")
         return Verdict(subject: subject + ".", findings: [finding], notChecked: ["everything after the damage"])
     }

@@ -1,6 +1,7 @@
 import MartletDiagnosis
 import MartletHost
 import MartletHostPlans
+import MartletPrimitives
 
 /// The rules for the disk that has this host's backups. They do not touch the location, which may hang.
 struct LocationChecks {
@@ -24,7 +25,7 @@ struct LocationChecks {
             "\(point) is not mounted, so the backups in \(location) do not reach their disk.",
             why: "The backups fail, or they go to this host's own disk and are lost if it fails.",
             remedy: isListed ? "Mount it:" : "Add it to /etc/fstab, so that it is there after a boot, and mount it:",
-            command: "mount \(Settings.shellWord(point))")
+            command: "mount \(shellWord(point))")
     }
 
     private var displacement: Finding? {
@@ -34,7 +35,7 @@ struct LocationChecks {
             "Since a restore, the backups go to \(location), and not to \(record.meantLocation).",
             why: "The backups are on this host's own disk, and are lost if it fails.",
             remedy: "Make that location usable, or name another one, which may also be the current one:",
-            command: "martletctl setup --backup-to \(Settings.shellWord(record.meantLocation))")
+            command: "martletctl setup --backup-to \(shellWord(record.meantLocation))")
     }
 
     private var split: Finding? {

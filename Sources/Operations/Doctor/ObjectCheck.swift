@@ -1,4 +1,5 @@
 import MartletDiagnosis
+import MartletPrimitives
 import RemoteStore
 
 /// Looks for objects that the API server of a store cannot decode.
@@ -22,14 +23,14 @@ struct ObjectCheck {
         if let key = try await scan() { verdict.notChecked.append("the objects from \(key) on (too many)") }
         if let unknownExample {
             verdict.notChecked.append(
-                "\(unknownCount) object\(unknownCount == 1 ? "" : "s") in a format that this version does not know, "
+                "\(counted(unknownCount, "object")) in a format that this version does not know, "
                     + "such as \(unknownExample)")
         }
 
         guard count > 0 else { return }
         let finding = Finding(
             .critical, Self.rule,
-            "The API server cannot decode \(count) object\(count == 1 ? "" : "s"): "
+            "The API server cannot decode \(counted(count, "object")): "
                 + "\(examples.joined(separator: "; ")).",
             why: "Lists of such a kind fail in all namespaces, and kubectl cannot delete the object.",
             remedy: "Delete each one with this command, giving its kind, name and namespace. Then create it again "
@@ -66,7 +67,7 @@ struct ObjectCheck {
 
     /// The built-in or custom resource of a key; nil for keys that hold no objects.
     private func resource(of key: String) -> Resource? {
-        let parts = key.split(separator: "/").dropFirst().map(String.init)
+        let parts = key.split(atByte: "/").dropFirst().map(String.init)
         guard parts.count >= 2 else { return nil }
         if let known = KubernetesKinds.kind(path: parts[0]) ?? KubernetesKinds.kind(path: "\(parts[0])/\(parts[1])") {
             return known.resource

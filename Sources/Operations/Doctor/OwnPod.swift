@@ -1,6 +1,7 @@
 import MartletClient
 import MartletDiagnosis
 import MartletHostPlans
+import MartletPrimitives
 import MartletTransport
 
 /// The pod of the Helm chart or the plain manifests in which the doctor runs, as under `kubectl exec`. Its members are
@@ -40,7 +41,7 @@ package struct OwnPod {
 
     func adapted(_ finding: Finding) -> Finding {
         var pod = name
-        if !finding.member.isEmpty { pod = Settings.shellWord(finding.member) }
+        if !finding.member.isEmpty { pod = shellWord(finding.member) }
 
         var finding = finding
         if let advice = adviceOnMembers(finding, pod) ?? adviceOnValues(finding, pod) {

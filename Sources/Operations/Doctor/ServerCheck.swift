@@ -3,6 +3,7 @@ import MartletDiagnosis
 import MartletEtcdAPI
 import MartletHost
 import MartletHostPlans
+import MartletPrimitives
 
 /// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
 struct ServerCheck {

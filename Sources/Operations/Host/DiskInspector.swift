@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import MartletHostPlans
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 
 /// Finds the disks on which the store and k3s have their data.
@@ -43,10 +44,10 @@ enum DiskInspector {
 
     /// Returns the mount that contains the path, which must have no symlinks.
     static func mount(of path: String) -> (point: String, system: String)? {
-        let parts = path.split(separator: "/")
+        let parts = path.split(atByte: "/")
         let lines = ((try? HostFiles.read("/proc/self/mounts")) ?? "").split(separator: "\n")
         let mounts = lines.map { $0.split(separator: " ") }.filter {
-            $0.count > 2 && parts.starts(with: $0[1].split(separator: "/"))
+            $0.count > 2 && parts.starts(with: $0[1].split(atByte: "/"))
         }
         // If two mounts have the same mount point, the later one hides the earlier.
         return mounts.reversed().max { $0[1].count < $1[1].count }.map { (String($0[1]), String($0[2])) }

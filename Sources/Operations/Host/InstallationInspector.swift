@@ -1,6 +1,7 @@
 import Glibc
 package import MartletHostPlans
 import MartletIOInterfaces
+import MartletPrimitives
 
 /// Finds Martlet's binaries, the units that martletctl writes, and the manual.
 package enum InstallationInspector {
@@ -90,7 +91,7 @@ package enum InstallationInspector {
 
     /// For `/opt/bin`, returns `/opt` and `/opt/bin`.
     private static func ancestry(of path: String) -> [String] {
-        let names = path.split(separator: "/")
+        let names = path.split(atByte: "/")
         return names.indices.map { "/" + names[...$0].joined(separator: "/") }
     }
 }

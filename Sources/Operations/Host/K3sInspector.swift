@@ -66,9 +66,9 @@ package enum K3sInspector {
 
     /// Returns k3s' command line, beginning with its binary, even if a shell starts it.
     private static func command(of unit: ServiceSettings) -> [String] {
-        let isShell = ["sh", "bash"].contains(unit.command.first?.split(separator: "/").last)
+        let isShell = ["sh", "bash"].contains(unit.command.first?.split(atByte: "/").last)
         let words = isShell ? unit.command.flatMap { Settings.words($0[...]) } : unit.command
-        let own = words.drop { $0.split(separator: "/").last != "k3s" }
+        let own = words.drop { $0.split(atByte: "/").last != "k3s" }
         return own.isEmpty ? words : Array(own)
     }
 

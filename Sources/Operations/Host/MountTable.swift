@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The file systems that are mounted, and those that should be. It touches none of them, because one may hang.
 package struct MountTable {
     package struct Mount: Equatable {
@@ -77,15 +79,16 @@ package struct MountTable {
     }
 
     private static func isInside(_ path: String, _ directory: String) -> Bool {
-        path.split(separator: "/").starts(with: directory.split(separator: "/"))
+        path.split(atByte: "/").starts(with: directory.split(atByte: "/"))
     }
 
     /// Decodes a path. Both tables use octal escapes, such as `\040` for a space.
     private static func path(_ field: Substring) -> String {
-        let parts = field.split(separator: "\\", omittingEmptySubsequences: false)
-        let rest = parts.dropFirst().map { part in
-            UInt8(part.prefix(3), radix: 8).map { String(UnicodeScalar($0)) + part.dropFirst(3) } ?? "\\" + part
+        let parts = field.split(atByte: "\\", omittingEmptySubsequences: false)
+        let rest = parts.dropFirst().map { part -> String in
+            guard let byte = UInt8(String(part.unicodeScalars.prefix(3)), radix: 8) else { return "\\" + part }
+            return String(UnicodeScalar(byte)) + String(part.unicodeScalars.dropFirst(3))
         }
-        return "/" + (String(parts[0]) + rest.joined()).split(separator: "/").joined(separator: "/")
+        return "/" + (String(parts[0]) + rest.joined()).split(atByte: "/").joined(separator: "/")
     }
 }

@@ -2,6 +2,7 @@ import Glibc
 import MartletBackups
 import MartletHostPlans
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 
 /// Files that were moved out of a directory, and the way to put them back.
@@ -22,7 +23,7 @@ package struct MovedFiles {
 
     private static let innerPrefix = "martlet.before."
 
-    private let time = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
+    private let time = UTCTime.stamp(UTCTime.now)
     private var moves: [Move] = []
     /// The new directories. Empty if there was nothing to move.
     package private(set) var targets: [String] = []

@@ -58,7 +58,7 @@ struct NamedFiles {
     /// other symlinks than k3s does, and the file may be a symlink itself.
     private static func entries(of path: String, in server: String, root: String) -> [String] {
         let parent = parentDirectory(of: root + path)
-        let name = path.split(separator: "/").last ?? ""
+        let name = path.split(atByte: "/").last ?? ""
         let spellings = [
             root + normalized(path).path, "\(HostFiles.resolved(parent))/\(name)", HostFiles.resolved(root + path),
         ]
@@ -146,7 +146,7 @@ struct NamedFiles {
     private static func normalized(_ path: String) -> (path: String, passed: [String]) {
         var parts: [Substring] = []
         var passed: [String] = []
-        for part in path.split(separator: "/") where part != "." {
+        for part in path.split(atByte: "/") where part != "." {
             if part != ".." {
                 parts.append(part)
             } else if !parts.isEmpty {

@@ -74,7 +74,7 @@ package enum ServerInspector {
             }
             guard status.st_mode & S_IFMT == S_IFDIR else { return [path] }
             // The depth is limited, because symlinks may form a cycle.
-            return path.split(separator: "/").count < 8 ? manifests(in: directory, below: path + "/") : []
+            return path.split(atByte: "/").count < 8 ? manifests(in: directory, below: path + "/") : []
         }
     }
 

@@ -101,7 +101,7 @@ package struct ServiceSettings {
     private mutating func adopt(_ words: [String], isUsers: Bool) {
         for word in words {
             if let name = Settings.name(inLine: word[...]) {
-                environment[name] = String(word.dropFirst(name.count + 1))
+                environment[name] = String(word.unicodeScalars.drop { $0 != "=" }.dropFirst())
                 if isUsers { usersNames.append(name) }
             }
         }

@@ -37,7 +37,7 @@ extension Store {
             let path = key.dropFirst(UpgradeOrders.planPrefix.count)
             let version = (try? JSONValue(parsing: value))?["spec"]?["version"]?.string
             orders.plans.append(UpgradeOrders.Plan(path: String(path), version: version))
-            namespaces.append(path.prefix { $0 != "/" })
+            namespaces.append(path.prefix(beforeByte: "/"))
         }
 
         for prefix in namespaces.distinct.flatMap({ ["/registry/jobs/\($0)/", "/registry/pods/\($0)/"] }) {

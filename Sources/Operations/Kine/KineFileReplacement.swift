@@ -1,6 +1,7 @@
 import Glibc
 import MartletDataTransfer
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 
 /// Puts a new SQLite file at a path, and keeps the files that were there. Every step may be repeated after a crash.
@@ -25,7 +26,7 @@ struct KineFileReplacement {
     init(path given: String) throws {
         let files: SystemFileSystem = SystemFileSystem()
         let target: String = Self.followingLinks(given)
-        guard let name = target.split(separator: "/").last, !target.hasSuffix("/"), try !files.isDirectory(target)
+        guard let name = target.split(atByte: "/").last, !target.hasSuffix("/"), try !files.isDirectory(target)
         else { throw TransferError("\"\(given)\" is not the path of a file: name kine's state.db") }
 
         try files.createDirectoryAndParents(parentDirectory(of: target))

@@ -112,7 +112,8 @@ extension TransferError {
     static func damage(of path: String, _ reason: String) -> TransferError {
         TransferError(
             "\(path) is damaged: \(reason). Stop k3s, and keep a copy of its directory. If only an index is damaged, "
-                + "`sqlite3 \(path) REINDEX` fixes it. Otherwise `sqlite3 \(path) .recover | sqlite3 NEW` rescues its "
-                + "rows into a file NEW, which can replace it")
+                + "`sqlite3 \(shellWord(path)) REINDEX` fixes it. Otherwise "
+                + "`sqlite3 \(shellWord(path)) .recover | sqlite3 NEW` rescues its rows into a file NEW, which can "
+                + "replace it")
     }
 }

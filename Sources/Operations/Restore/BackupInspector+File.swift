@@ -23,7 +23,7 @@ extension BackupInspector {
 
         throw CommandError.failure(
             "\(location) has no backups. To restore a snapshot in it, name the file: martletctl restore "
-                + Settings.shellWord(location + "/FILE"))
+                + shellWord(location + "/FILE"))
     }
 
     func readFile(_ request: RestoreRequest, on host: HostFacts, into backup: inout BackupFacts) throws -> SavedServer {
@@ -71,7 +71,7 @@ extension BackupInspector {
         .failure(
             "\(path) is not a Martlet backup, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
                 + "cluster:\n  systemctl stop k3s; \(k3s.clusterReset) "
-                + "--cluster-reset-restore-path=\(Settings.shellWord(path))\n"
+                + "--cluster-reset-restore-path=\(shellWord(path))\n"
                 + "  systemctl start k3s; martletctl setup\nThe details are in "
                 + InstallationInspector.manual.etcdTrouble)
     }

@@ -1,5 +1,6 @@
 import MartletBackups
 import MartletHostPlans
+import MartletPrimitives
 import MartletToolSupport
 
 /// Finds the moment for `restore --before-upgrade`.

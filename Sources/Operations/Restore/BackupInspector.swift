@@ -230,7 +230,9 @@ package struct BackupInspector {
         -> SavedServer
     {
         var server = SavedServer()
-        if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
+        if let text = request.toTime, try GivenTime(text, flag: "--to-time", now: UTCTime.now).isRelative {
+            try archive.checkClock(now: UTCTime.now)
+        }
         let target = try Self.target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
 
         var doubts: [RestoreWarning] = []
@@ -273,10 +275,6 @@ package struct BackupInspector {
     private static func target(of request: BackupSelection) throws -> BackupTarget {
         if let revision = request.toRevision { return .revision(revision) }
         guard let text = request.toTime else { return .newest }
-        guard let seconds = UTCTime.parse(text, now: UTCTime.now) else {
-            throw CommandError.badArguments(
-                "--to-time takes a time such as 2026-01-31T12:00:00Z, or such as \"10m ago\"")
-        }
-        return .time(seconds)
+        return .time(try GivenTime(text, flag: "--to-time", now: UTCTime.now).seconds)
     }
 }

@@ -71,7 +71,8 @@ struct EncryptedSecrets {
         guard let first = files.first else { return nil }
         let added = files.dropFirst().flatMap { secrets(in: $0.content ?? []) }.map { key, secret in
             let text = String(decoding: Base64.standard.encode(secret), as: UTF8.self)
-            return "{\(quoted(key.provider)): {keys: [{name: \(quoted(key.name)), secret: \(quoted(text))}]}}"
+            return
+                "{\(yamlString(key.provider)): {keys: [{name: \(yamlString(key.name)), secret: \(yamlString(text))}]}}"
         }
 
         var lines = ["apiVersion: apiserver.config.k8s.io/v1", "kind: EncryptionConfiguration", "resources:"]
@@ -86,12 +87,8 @@ struct EncryptedSecrets {
     /// Writes a node on one line. The providers with local keys have no scalars other than strings.
     private static func flowText(_ node: YAMLNode?) -> String {
         if let elements = node?.elements { return "[" + elements.map(flowText).joined(separator: ", ") + "]" }
-        guard let members = try? node?.members() else { return quoted(node?.text ?? "") }
-        return "{" + members.map { "\(quoted($0.name)): \(flowText($0.value))" }.joined(separator: ", ") + "}"
-    }
-
-    private static func quoted(_ text: String) -> String {
-        "'" + text.map { $0 == "'" ? "''" : "\($0)" }.joined() + "'"
+        guard let members = try? node?.members() else { return yamlString(node?.text ?? "") }
+        return "{" + members.map { "\(yamlString($0.name)): \(flowText($0.value))" }.joined(separator: ", ") + "}"
     }
 
     private static func field(_ name: String, of node: YAMLNode?) -> YAMLNode? {

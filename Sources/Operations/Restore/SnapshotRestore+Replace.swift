@@ -79,7 +79,7 @@ extension SnapshotRestore {
         let noteOfOthers = try owner.act { try settleOldMembers(known, plan, replacement, stagedLog: stagedLog) }
 
         UnfinishedStore.ignoreSignals()
-        let stamp = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
+        let stamp = UTCTime.stamp(UTCTime.now)
         try failingCommand { try replacement.commit(stamp: stamp) }
 
         outcome.replacement = numbering.account(of: backupRevision)

@@ -211,7 +211,7 @@ package struct SnapshotRestore {
     private static func addingLog(
         to store: SavedSnapshot, at path: String, scratch: String?, _ progress: @escaping TransferProgress, _ warn: Warn
     ) -> SavedSnapshot {
-        guard path.split(separator: "/").last == "db" else { return store }
+        guard path.split(atByte: "/").last == "db" else { return store }
 
         let gap = "the store \(path) may lack etcd's last writes: "
         let resolvedPath = HostFiles.resolved(path)

@@ -10,12 +10,3 @@ package struct UndeleteError: Error, Equatable, CustomStringConvertible {
 
     static func failure(_ message: String) -> UndeleteError { UndeleteError(message: message) }
 }
-
-/// A count with its noun, such as `1 key` or `2 keys`.
-package func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
-
-/// Quotes a word for a shell, if it needs that.
-package func shellWord(_ text: String) -> String {
-    let isPlain = !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || "/:._-+@".contains($0) }
-    return isPlain ? text : "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
-}

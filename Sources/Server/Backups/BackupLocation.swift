@@ -115,7 +115,7 @@ package struct LocationSettings: Sendable {
 
         return settings.compactMap { variable, flag, used in
             guard let value = S3Credentials.variable(variable),
-                value.split(separator: "/") != used.split(separator: "/")
+                value.split(atByte: "/") != used.split(atByte: "/")
             else { return nil }
             return
                 "\(variable) is set, but has no effect: use --backup-s3-\(flag) or ETCD_BACKUP_S3_\(flag.uppercased())"
@@ -237,8 +237,9 @@ struct BackupDirectory: BackupLocation {
             let isReadOnly = cause?.errno == EROFS || (access(path, W_OK) != 0 && errno == EROFS)
             if isReadOnly {
                 throw TransferError(
-                    "\(error). Under systemd, create the directory for the user martlet, add ReadWritePaths=\(path) to "
-                        + "[Service] with `systemctl edit martlet`, and restart the member")
+                    "\(error). Under systemd, create the directory for the user martlet, add "
+                        + "ReadWritePaths=\(unitWord(path)) to [Service] with `systemctl edit martlet`, and "
+                        + "restart the member")
             }
 
             let isFull = cause?.isNoSpace == true || ((try? files.freeBytes(path)) ?? .max) < Self.roomBytesMin

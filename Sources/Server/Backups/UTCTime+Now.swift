@@ -1,5 +1,5 @@
 import Glibc
-package import MartletBackupCore
+package import MartletPrimitives
 
 extension UTCTime {
     package static var now: Int { time(nil) }

@@ -204,7 +204,7 @@ package final class DirectoryReplacement {
         // The log and the store may share a directory, so a file may be listed twice.
         var seen: Set<String> = []
         return paths.filter { path, _ in
-            let name = path.split(separator: "/").last ?? ""
+            let name = path.split(atByte: "/").last ?? ""
             return isPresent(path) && seen.insert("\(files.resolved(parentDirectory(of: path)))/\(name)").inserted
         }
     }
@@ -225,7 +225,7 @@ package final class DirectoryReplacement {
             while undo.count > count { undo.removeLast()() }
             parent = "\(parentDirectory(of: path))/\(name)"
             try createDirectory(parent)
-            try keep(path, as: "\(parent)/\(path.split(separator: "/").last ?? "")")
+            try keep(path, as: "\(parent)/\(path.split(atByte: "/").last ?? "")")
         }
 
         if !keptDirectories.contains(parent) { keptDirectories.append(parent) }

@@ -26,7 +26,7 @@ package struct EtcdImport {
             throw TransferError(
                 "\(layout.store) is a store of etcd, but \(log) holds no log of etcd: if etcd ran with --wal-dir, "
                     + "give that flag here too. To use the store alone, without the writes that only its log had: "
-                    + "martletctl snapshot restore \(layout.store) --skip-hash-check --data-dir NEW")
+                    + "martletctl snapshot restore \(shellWord(layout.store)) --skip-hash-check --data-dir NEW")
         }
 
         self.lock = lock

@@ -116,7 +116,7 @@ struct ReplacementJournal {
         if path.hasPrefix(layout.directory + "/") {
             return String(path.dropFirst(layout.directory.count).drop { $0 == "/" })
         }
-        return "\(files.resolved(parentDirectory(of: path)))/\(path.split(separator: "/").last ?? "")"
+        return "\(files.resolved(parentDirectory(of: path)))/\(path.split(atByte: "/").last ?? "")"
     }
 
     private func isPresent(_ path: String) -> Bool { (try? files.kind(of: path)) != nil }

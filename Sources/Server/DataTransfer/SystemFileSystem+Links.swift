@@ -46,7 +46,7 @@ extension SystemFileSystem {
 
         if path.count > 1, path.hasSuffix("/") { return resolved(String(path.dropLast())) }
         let parent = parentDirectory(of: path)
-        guard parent != path, let name = path.split(separator: "/").last else { return path }
+        guard parent != path, let name = path.split(atByte: "/").last else { return path }
         return resolved(parent) + "/" + name
     }
 

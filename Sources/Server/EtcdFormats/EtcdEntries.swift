@@ -99,7 +99,7 @@ struct EtcdEntries {
     private mutating func v2Request(_ fields: ProtoFields) throws -> Bytes {
         guard fields.strings[2] == "PUT" || fields.strings[2] == "POST" else { return Bytes() }
 
-        let path = fields.strings[3]?.text.split(separator: "/") ?? []
+        let path = fields.strings[3]?.text.split(atByte: "/") ?? []
         if path.first == "1" { hasV2Keys = true }
         guard path.count == 4, path.starts(with: ["0", "members"]), let id = MemberID(hex: path[2]) else {
             return Bytes()

@@ -2,6 +2,7 @@ import CMartletLMDB
 import CMartletPlatform
 import Glibc
 package import MartletMVCC
+import MartletPrimitives
 
 /// Replaces a store's file by a new file with the same entries, which erases the remains of removed values.
 ///
@@ -31,7 +32,7 @@ package enum LMDBRewrite {
         try openToRead(copy).verifyCached()
 
         try LMDBError.check(-martlet_rename(copy, path), "renaming \(copy)")
-        let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let directory = path.prefix(beforeLastByte: "/").map { $0 + "/" } ?? "."
         try LMDBError.check(-martlet_sync_directory(directory), "syncing \(directory)")
     }
 

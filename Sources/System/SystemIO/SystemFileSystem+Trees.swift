@@ -1,5 +1,6 @@
 internal import Glibc
 package import MartletIOInterfaces
+import MartletPrimitives
 
 extension SystemFileSystem {
     /// Creates a directory and its missing parents, and makes their names durable.
@@ -10,7 +11,7 @@ extension SystemFileSystem {
         let isMissing = stat(path, &status) != 0 && errno == ENOENT
         guard isMissing else { return try createDirectory(path) }
 
-        let parent = path.dropLast().lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
+        let parent = String(path.unicodeScalars.dropLast()).prefix(beforeLastByte: "/") ?? "."
         try createDirectoryAndParents(parent)
         try createDirectory(path)
         try syncDirectory(parent.isEmpty ? "/" : parent)

@@ -38,6 +38,6 @@ package struct Branch: Equatable, Sendable {
     /// Describes files of other branches; nil if there are none.
     package static func describe(_ names: [BackupName]) -> String? {
         guard let last = names.max(by: BackupName.precedes) else { return nil }
-        return "\(names.count) file\(names.count == 1 ? "" : "s"), up to \(last.text)"
+        return "\(counted(names.count, "file")), up to \(last.text)"
     }
 }

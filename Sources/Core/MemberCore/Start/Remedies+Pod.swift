@@ -1,3 +1,4 @@
+import MartletPrimitives
 import MartletStateMachine
 
 /// The remedies for a pod of a StatefulSet. It has no shell in which to move files, and no flags of its own.
@@ -22,7 +23,8 @@ extension Remedies {
         case .findDataOrBootstrap:
             "If you have a backup, \(Self.restoringPods). To create an empty cluster, stop all members, delete their "
                 + "claims, and start them again"
-        case .addMember: "Run `martletctl member add \(name) --peer-urls URL` in a ready pod, with this pod's peer URL"
+        case .addMember:
+            "Run `martletctl member add \(shellWord(name)) --peer-urls URL` in a ready pod, with this pod's peer URL"
         case .startAsNewMember, .retireOldMachine:
             "An earlier pod \(name) may still run on a node that Kubernetes has lost. Stop it, or switch that node off"
         case .restart, .startOthers, .recoverOrBootstrap, .keepOrJoin, .makeAuthority, .putFileBack, .putKeyBack,

@@ -142,7 +142,7 @@ package struct Remedies: Sendable {
         let name: String = member.flatMap { $0.name.isEmpty ? nil : $0.name } ?? name
         if isSetUp {
             return
-                "stop it, run `martletctl invite --replace \(name)` at another member, and run its "
+                "stop it, run `martletctl invite --replace \(shellWord(name))` at another member, and run its "
                 + "command on \(name)'s host"
         }
         if hasOwnAuthority {

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// Handles the stored objects that are not in the input, but whose CustomResourceDefinition is.
 extension ApplyPlan {
     /// Plans a move for each object that is not at the key which its definition demands, and warns of objects whose
@@ -69,9 +71,10 @@ extension ApplyPlan {
     /// - Parameter rival: the current key of the other object, which is at `key` already or moves there too.
     mutating func refuseMove(of live: StorageClient.Record, to key: String, rival: String) {
         let reason = rival == key ? "that key exists" : "\(rival) belongs there too"
+        let example = shellCommand(["martletctl", "del", live.key]).map { ", for example with: " + $0 } ?? ""
         refusals.append(
             "\(live.key) belongs at \(key) by its definition, but \(reason). Compare the two objects, and delete one "
-                + "of them, for example with: martletctl del \(live.key)")
+                + "of them\(example)")
     }
 
     /// Warns of stored objects whose kind or version the definition lacks.

@@ -98,9 +98,9 @@ struct ExportDirectory {
     /// Creates the missing parents too.
     private static func createDirectory(_ path: String) throws(ObjectStoreError) {
         if mkdir(path, 0o777) == 0 || errno == EEXIST { return }
-        guard errno == ENOENT, let slash = path.lastIndex(of: "/") else { throw failure(path) }
+        guard errno == ENOENT, let parent = path.prefix(beforeLastByte: "/") else { throw failure(path) }
 
-        try createDirectory(String(path[..<slash]))
+        try createDirectory(parent)
         guard mkdir(path, 0o777) == 0 || errno == EEXIST else { throw failure(path) }
     }
 

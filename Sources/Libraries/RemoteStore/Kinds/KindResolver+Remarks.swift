@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// Judges an object's `apiVersion` and `kind` by what an API server would do with the stored object.
 extension KindResolver {
     /// A warning about one field of a manifest, or a reason to refuse the manifest.
@@ -19,7 +21,7 @@ extension KindResolver {
 
     /// The directories below the prefix that belong to one built-in kind, or to the API server itself.
     private static let reservedDirectories = Set(
-        KubernetesKinds.all.map { String($0.resource.path.prefix { $0 != "/" }) }.filter { !$0.contains(".") }
+        KubernetesKinds.all.map { String($0.resource.path.prefix(beforeByte: "/")) }.filter { !$0.contains(".") }
             + ["masterleases", "peerserverleases", "ranges"])
 
     /// The warning or refusal for objects of this kind and version; nil if an API server serves them.
@@ -92,7 +94,7 @@ extension KindResolver {
             return .refusal("kind", "must be \(owner), because \(path) holds the objects of that kind")
         }
 
-        let directory = String(path.prefix { $0 != "/" })
+        let directory = String(path.prefix(beforeByte: "/"))
         guard Self.reservedDirectories.contains(directory) else { return nil }
         return .refusal("kind", "\(kind.name) would be stored in \(directory), which Kubernetes uses for other data")
     }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import MartletPrimitives
 import MartletYAML
 
 /// Kubernetes objects from YAML or JSON, read as kubectl reads them. ``ObjectStore/apply(_:options:onEvent:)`` stores
@@ -56,7 +57,7 @@ public struct Manifests: Sendable {
     }
 
     private mutating func noteKustomization(_ file: String) {
-        guard kustomizeAdvice == nil, let name = file.split(separator: "/").last,
+        guard kustomizeAdvice == nil, let name = file.split(atByte: "/").last,
             Self.kustomizationNames.contains(String(name))
         else { return }
 

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules for metadata. Source: Kubernetes' API.
 enum ObjectRules {
     private static let nameBytesMax = 253
@@ -11,7 +13,7 @@ enum ObjectRules {
         for field in ["apiVersion", "kind"] {
             if (object[field]?.string ?? "").isEmpty { report(field, "must be given, as a string") }
         }
-        if object.apiVersion.split(separator: "/", omittingEmptySubsequences: false).count > 2 {
+        if object.apiVersion.split(atByte: "/", omittingEmptySubsequences: false).count > 2 {
             report("apiVersion", "must be VERSION or GROUP/VERSION")
         }
 

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The type and metadata of a stored object of any kind. The object is JSON, or the protobuf envelope in which API
 /// servers store built-in kinds. Source: Kubernetes' `runtime.Unknown` (fields: 1 type { 1 apiVersion, 2 kind }, 2
 /// raw), whose raw message has its `ObjectMeta` in field 1 (fields: 1 name, 3 namespace, 5 uid, 7 generation, 8 created
@@ -103,20 +105,8 @@ public struct ObjectHeader: Sendable, Hashable {
         map[key] = value
     }
 
-    /// Seconds since 1970 of `2026-01-31T12:00:00Z`; nil for another form.
-    static func seconds(parsing text: String) -> Int64? {
-        let parts = text.split { "-T:Z".contains($0) }.map { Int64($0.prefix { $0.isNumber }) }
-        guard text.hasSuffix("Z"), parts.count == 6, let year = parts[0], let month = parts[1], let day = parts[2],
-            let hour = parts[3], let minute = parts[4], let second = parts[5], 1...12 ~= month, 1...31 ~= day,
-            0...9999 ~= year, hour < 24, minute < 60, second <= 60
-        else { return nil }
-
-        // Years begin in March here, so that the leap day is the last day of a year.
-        let shifted = month > 2 ? year : year - 1
-        let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
-        let days = 365 * shifted + shifted / 4 - shifted / 100 + shifted / 400 + dayOfYear - 719_468
-        return days * 86_400 + hour * 3600 + minute * 60 + second
-    }
+    /// Seconds since 1970 of a time in RFC 3339; nil for another form.
+    static func seconds(parsing text: String) -> Int64? { UTCTime.parse(text).map { Int64($0) } }
 }
 
 /// Reads the fields of a protobuf message without its schema.

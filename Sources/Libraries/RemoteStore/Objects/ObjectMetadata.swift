@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletPrimitives
 
 /// The `metadata` of an object.
 public struct ObjectMetadata: Sendable, Hashable {
@@ -142,5 +143,5 @@ public struct ObjectIdentity: Sendable, Hashable {
     package static func newUID() -> String { UUID().uuidString.lowercased() }
 
     /// The current time in RFC 3339 format, in whole seconds.
-    package static func now() -> String { Date().formatted(.iso8601) }
+    package static func now() -> String { UTCTime.text(Int(Date().timeIntervalSince1970)) }
 }

@@ -1,4 +1,3 @@
-import Glibc
 import MartletKubernetesFields
 import MartletPrimitives
 
@@ -163,15 +162,8 @@ struct ProtobufDecoder {
             throw damage("the time is out of range")
         }
 
-        var moment = time_t(seconds)
-        var civil = tm()
-        gmtime_r(&moment, &civil)
-        func digits(_ number: Int32, _ count: Int = 2) -> Substring { "00000\(number)".suffix(count) }
-
-        var result = "\(digits(civil.tm_year + 1900, 4))-\(digits(civil.tm_mon + 1))-\(digits(civil.tm_mday))"
-        result += "T\(digits(civil.tm_hour)):\(digits(civil.tm_min)):\(digits(civil.tm_sec))"
-        if hasMicroseconds { result += ".\(digits(Int32(nanoseconds / 1000), 6))" }
-        return .string(result + "Z")
+        guard hasMicroseconds else { return .string(UTCTime.text(Int(seconds))) }
+        return .string(UTCTime.preciseText(Int(seconds), microseconds: Int(nanoseconds / 1000)))
     }
 
     // MARK: The wire format

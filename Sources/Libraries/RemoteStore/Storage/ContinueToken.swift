@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletPrimitives
 
 /// The start of the next page of a list: the list's version, and the first key of the page.
 ///
@@ -26,7 +27,7 @@ struct ContinueToken: Sendable, Hashable {
         else { throw bad }
 
         // A key outside of the prefix would give access to other objects.
-        if start.split(separator: "/", omittingEmptySubsequences: false).contains(where: { $0 == ".." }) { throw bad }
+        if start.split(atByte: "/", omittingEmptySubsequences: false).contains(where: { $0 == ".." }) { throw bad }
         guard revision > 0 || revision == -1 else { throw bad }
 
         self.revision = revision > 0 ? revision : nil

@@ -10,8 +10,7 @@ package enum ControlCharacters {
         for scalar in text.unicodeScalars {
             switch scalar.value {
             case 0x09 where keepsLayout, 0x0a where keepsLayout: result.append(scalar)
-            // Controls, line separators, and the characters that reverse the direction of the following text.
-            case 0..<0x20, 0x7f...0x9f, 0x2028...0x202e, 0x2066...0x2069:
+            case _ where scalar.controlsTerminal:
                 result.append(contentsOf: ("\\u" + scalar.value.hex(width: 4)).unicodeScalars)
             default: result.append(scalar)
             }

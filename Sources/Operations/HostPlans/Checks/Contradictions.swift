@@ -88,7 +88,7 @@ extension HostFacts {
             for name in Self.foreignSettings where settings[name] != nil {
                 found.append("\(file) sets \(name), which is incompatible with a cluster with join tokens. \(byHand)")
             }
-            if let directory = settings["ETCD_DATA_DIR"], directory.split(separator: "/") != ["var", "lib", "martlet"] {
+            if let directory = settings["ETCD_DATA_DIR"], directory.split(atByte: "/") != ["var", "lib", "martlet"] {
                 found.append(
                     "\(file) sets ETCD_DATA_DIR. Make \(HostPath.data) a symlink to that directory, and "
                         + "remove the setting")

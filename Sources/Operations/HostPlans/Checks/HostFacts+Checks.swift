@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The checks that several plans share.
 extension HostFacts {
     /// Throws if the service cannot keep backups at the location.
@@ -7,12 +9,12 @@ extension HostFacts {
             throw PlanRefusal("the backup location must be a directory or s3://BUCKET/PREFIX")
         }
 
-        let parts = location.split(separator: "/")
+        let parts = location.split(atByte: "/")
         let hidden = ["usr", "boot", "efi", "etc", "home", "root", "tmp", "var/tmp", "run", "dev", "var/lib/martlet"]
-        if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
+        if let top = hidden.first(where: { parts.starts(with: $0.split(atByte: "/")) }) {
             throw PlanRefusal("the service keeps no backups below /\(top): choose a directory below /mnt or /srv")
         }
-        if parts.starts(with: k3s.dataDirectory.split(separator: "/")) {
+        if parts.starts(with: k3s.dataDirectory.split(atByte: "/")) {
             throw PlanRefusal("k3s' uninstaller erases \(k3s.dataDirectory): choose a directory outside of it")
         }
 

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The plan of `invite`.
 extension HostPlan {
     /// - Parameters:
@@ -103,7 +105,9 @@ extension HostPlan {
         }
         throw PlanRefusal(
             "the store-only member does not respond, and no server can join while its vote is missing. Start it, or "
-                + "remove it first, because three servers do not need it: martletctl member remove \(third.title)")
+                + "remove it first, because three servers do not need it: martletctl member remove "
+                + shellWord(third.title)
+        )
     }
 
     /// Returns the voters that do not respond, if the cluster needs them to accept a further member. The running voters
@@ -163,7 +167,10 @@ extension HostPlan {
         let addsThirdServer = old == nil && store.otherServers.count == 1
         if addsThirdServer, let third = store.storeOnlyMember {
             tell(
-                "store", "three servers need no store-only member. Afterwards: martletctl member remove \(third.title)")
+                "store",
+                "three servers need no store-only member. Afterwards: martletctl member remove "
+                    + shellWord(third.title)
+            )
         }
     }
 

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The plan of `join`.
 extension HostPlan {
     /// - Parameter request: Only its name, its address and `keepsK3sSettings` are used.
@@ -154,7 +156,7 @@ extension HostPlan {
         if invitation.names.contains(member.name) {
             throw PlanRefusal(
                 "the cluster has a member named \(member.name). Give this one another --name, or use the join code "
-                    + "from `martletctl invite --replace \(member.name)`")
+                    + "from `martletctl invite --replace \(shellWord(member.name))`")
         }
 
         guard reachesMember else {

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The arguments of `restore`.
 package struct RestoreRequest: Sendable {
     package var location: String?
@@ -33,7 +35,7 @@ package struct RestoreRequest: Sendable {
         words += (ignoresMembers ? ["--ignore-members"] : []) + (endsHistory ? ["--end-history"] : [])
         words += keepsK3sSettings ? ["--keep-k3s-settings"] : []
         if dropsUpgradePlans { words.append("--without-upgrade-plans") }
-        return words.map(Settings.shellWord).joined(separator: " ").filter { !$0.isNewline }
+        return words.map(shellWord).joined(separator: " ").filter { !$0.isNewline }
     }
 }
 
@@ -267,7 +269,7 @@ extension HostPlan {
     /// Returns the commands for the problems with Nodes that Kubernetes does not fix by itself.
     private static func adviceOnNodes(of backup: BackupFacts, isNewServer: Bool, on host: HostFacts) -> [String] {
         var lines = backup.serverNodes.filter { $0 != host.nodeName && (isNewServer || backup.members.count > 1) }.map {
-            "If the machine \($0) is gone, its pods move only after: k3s kubectl delete node \($0)"
+            "If the machine \($0) is gone, its pods move only after: k3s kubectl delete node \(shellWord($0))"
         }
 
         if isNewServer, backup.serverNodes.contains(host.nodeName) {

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The plans for a store-only member, the third vote of two servers. Its host has no k3s of the cluster, no backups and
 /// none of their secrets.
 extension HostPlan {
@@ -192,7 +194,10 @@ extension HostPlan {
             } else {
                 plan.tell("store", "no cluster responds to this member. Move its data aside")
                 plan.tell(
-                    "", "If a cluster still lists it, run this on a server: martletctl member remove \(own.title)")
+                    "",
+                    "If a cluster still lists it, run this on a server: martletctl member remove "
+                        + shellWord(own.title)
+                )
             }
         }
 

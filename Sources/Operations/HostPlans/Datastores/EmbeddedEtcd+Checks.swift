@@ -90,7 +90,7 @@ extension HostFacts {
 
         var found = etcd.others.filter { $0.isLearner || etcd.silent.contains($0.id) }.map {
             "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not respond in etcd"). Wait for its "
-                + "k3s, or remove it: k3s kubectl delete node \($0.nodeName)"
+                + "k3s, or remove it: k3s kubectl delete node \(shellWord($0.nodeName))"
         }
 
         // Martlet's members will use etcd's addresses and ports, so those must be reachable.
@@ -108,7 +108,7 @@ extension HostFacts {
         return found
             + etcd.partialServers.map {
                 "\($0.node) runs with \($0.setting), which needs embedded etcd. Remove that setting there, and restart "
-                    + "k3s. If the machine is gone: k3s kubectl delete node \($0.node)"
+                    + "k3s. If the machine is gone: k3s kubectl delete node \(shellWord($0.node))"
             }
     }
 

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 // k3s runs its etcd whenever the directory `db/etcd/member/wal` exists, whatever its settings say. So in both
 // directions one rename decides who has the data, and the member is disabled as long as that directory exists.
 
@@ -147,7 +149,9 @@ extension HostFacts {
         let start = "systemctl enable --now k3s"
         guard !k3s.joinsEtcd else { return start }
         let url = MemberURL.make(member.flatMap { MemberURL.host(of: $0.peerURL) } ?? "ADDRESS", port: 6443)
-        return "give k3s `server: \(url)` and that server's token in \(k3s.settingsFile), then: rm -rf \(layout.etcd); "
+        return
+            "give k3s `server: \(url)` and that server's token in \(k3s.settingsFile), then: "
+            + "rm -rf \(shellWord(layout.etcd)); "
             + start
     }
 }

@@ -238,7 +238,7 @@ package struct ClusterFacts: Equatable, Sendable {
 
     /// Returns a description such as "the cluster 3f2a9c1b (41 days old, 612 keys)".
     package func title(now: Int64) -> String {
-        let size = Self.counted(keyCount, "key")
+        let size = counted(keyCount, "key")
         guard let uid else { return "data without a Kubernetes cluster (\(size))" }
         let units: [(seconds: Int64, name: String)] = [(86400, "day"), (3600, "hour"), (60, "minute"), (1, "second")]
 
@@ -246,10 +246,8 @@ package struct ClusterFacts: Equatable, Sendable {
             return "the cluster \(uid.prefix(8)) (\(size))"
         }
         let unit = units.first { now - created >= 2 * $0.seconds } ?? units[3]
-        return "the cluster \(uid.prefix(8)) (\(Self.counted((now - created) / unit.seconds, unit.name)) old, \(size))"
+        return "the cluster \(uid.prefix(8)) (\(counted((now - created) / unit.seconds, unit.name)) old, \(size))"
     }
-
-    private static func counted(_ count: Int64, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 }
 
 /// The disks of the store and of k3s.

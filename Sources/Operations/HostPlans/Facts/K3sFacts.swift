@@ -98,7 +98,7 @@ package struct K3sFacts: Sendable {
     package var clusterReset: String {
         let names: [String] = ["config", "data-dir", "node-name", "node-ip", "flannel-iface", "disable-agent"]
         let ofUnit: [String] = names.compactMap(handMade)
-            .filter { $0.source != .file }.map { Settings.shellWord("--\($0.name)=\($0.value)") }
+            .filter { $0.source != .file }.map { shellWord("--\($0.name)=\($0.value)") }
         // Without this flag, the restore of k3s 1.22 looks for its token in the current directory.
         let dataDirectory: [String] = handMade("data-dir") == nil ? ["--data-dir=" + HostPath.k3sData] : []
         return (["k3s", "server", "--cluster-reset"] + dataDirectory + ofUnit).joined(separator: " ")
@@ -115,7 +115,7 @@ package struct K3sFacts: Sendable {
     package var dataDirectory: String {
         guard let path = setting("data-dir")?.value, !path.isEmpty else { return HostPath.k3sData }
         // A service runs in the root directory.
-        return "/" + path.split(separator: "/").joined(separator: "/")
+        return "/" + path.split(atByte: "/").joined(separator: "/")
     }
 
     /// The datastore endpoints; empty for k3s' own SQLite or etcd. The URL of a database may contain a password.

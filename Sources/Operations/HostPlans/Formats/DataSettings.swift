@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The settings of k3s that the stored data depends on. The Secrets need their encryption, and the Services and Nodes
 /// contain addresses and ports of the networks.
 extension SharedSettings {
@@ -12,7 +14,7 @@ extension SharedSettings {
         guard key == "cluster-dns", entries[key] == nil else { return value(key) }
 
         // By default, the DNS server has the tenth address of the Services' network.
-        let network = value("service-cidr").prefix { $0 != "/" }
+        let network = value("service-cidr").prefix(beforeByte: "/")
         return network.hasSuffix(".0") ? network.dropLast() + "10" : ""
     }
 

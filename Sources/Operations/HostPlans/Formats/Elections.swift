@@ -58,7 +58,7 @@ package struct Elections: Equatable, Sendable {
 
     init?(text: String) {
         let words: [Substring] = text.split(separator: " ")
-        let numbers: [[Int]] = words.dropFirst().map { $0.split(separator: "/").compactMap { Int($0) } }
+        let numbers: [[Int]] = words.dropFirst().map { $0.split(atByte: "/").compactMap { Int($0) } }
         guard numbers.count == Self.components.count, numbers.allSatisfy({ $0.count == 3 }) else { return nil }
 
         choice = Choice(rawValue: String(words[0]))

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The files that martletctl writes. `HostLayout` has their paths on a host.
 package enum HostFile: String, CaseIterable, Sendable {
     case record = "/etc/martlet/host.conf"
@@ -71,7 +73,7 @@ package enum HostFile: String, CaseIterable, Sendable {
     /// Returns the content of `k3sDropIn` for a host that has `martletctl` at this path.
     static func k3sDropInText(martletctl: String) -> String {
         // The dash lets k3s start even if the command fails.
-        let binary = martletctl.contains(" ") ? "\"-\(martletctl)\"" : "-\(martletctl)"
+        let binary = unitWord("-" + martletctl)
 
         // A flag or a file of k3s overrides the variable, but this file would override the user's variable.
         return """

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// Saves the flags of an unfinished command, so that the command that finishes it does what the user asked for.
 ///
 /// Format of `HostFile.request`: comments `# flag: NAME=value`, and then the recovery file of `--key`. Only root can
@@ -59,7 +61,7 @@ extension SetupRequest {
             ("--election-timers", electionTimers), ("--leases", leases),
         ]
         let words: [String] = options.flatMap { option in option.value.map { [option.flag, $0] } ?? [] }
-        return (words + (keepsK3sSettings ? ["--keep-k3s-settings"] : [])).map(Settings.shellWord)
+        return (words + (keepsK3sSettings ? ["--keep-k3s-settings"] : [])).map(shellWord)
     }
 
     /// The command that repeats this request, for the terminal on which the user has typed it.

@@ -150,6 +150,6 @@ package struct ServerRecord: Equatable, Sendable {
 
     /// Returns whether a path is safe to write: it has no `..`, and is relative only for a manifest.
     private static func isPlain(_ path: String, _ role: File.Role) -> Bool {
-        path.hasPrefix("/") == (role != .manifest) && !path.split(separator: "/").contains("..")
+        path.starts(withByte: "/") == (role != .manifest) && !path.split(atByte: "/").contains("..")
     }
 }

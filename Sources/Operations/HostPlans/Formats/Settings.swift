@@ -31,7 +31,7 @@ package struct Settings: Equatable, Sendable {
     package init(text: String) {
         values = [:]
         for (name, value) in Self.assignments(in: text) {
-            let isQuoted = value.hasPrefix("\"") || value.hasPrefix("'")
+            let isQuoted = value.starts(withByte: "\"") || value.starts(withByte: "'")
             values[name] = isQuoted ? Self.words(value[...]).joined() : Self.withoutBackslashes(value)
         }
     }
@@ -43,7 +43,7 @@ package struct Settings: Equatable, Sendable {
     }
 
     package var text: String {
-        values.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.quoted($0.value))\n" }.joined()
+        values.sorted { $0.key < $1.key }.map { "\($0.key)=\(environmentValue($0.value))\n" }.joined()
     }
 
     /// The settings that should be the same on all members. Timers with the values of `clusterTimers` are left out,
@@ -74,20 +74,20 @@ package struct Settings: Equatable, Sendable {
     package static func assignments(in text: String, prefixes: [String] = [""]) -> [(name: String, value: String)] {
         var lines: [String] = []
         var continues = false
-        for written in Self.lines(of: text) where !written.hasPrefix("#") {
+        for written in Self.lines(of: text) where !written.starts(withByte: "#") {
             let line = written.trimmed
-            if line.hasPrefix("#") || line.hasPrefix(";") { continue }
+            if line.starts(withByte: "#") || line.starts(withByte: ";") { continue }
             let start = continues ? lines.removeLast() + " " : ""
-            continues = line.hasSuffix("\\") && !line.reversed().prefix { $0 == "\\" }.count.isMultiple(of: 2)
+            continues = !line.unicodeScalars.reversed().prefix { $0 == "\\" }.count.isMultiple(of: 2)
             lines.append(start + line)
-            if continues { lines[lines.count - 1].removeLast() }
+            if continues { lines[lines.count - 1].unicodeScalars.removeLast() }
         }
 
         return lines.compactMap { line in
             guard prefixes.contains(where: line.trimmed.hasPrefix), let name = name(inLine: line[...]) else {
                 return nil
             }
-            return (name, line.drop { $0 != "=" }.dropFirst().trimmed)
+            return (name, line.split(atByte: "=", maxSplits: 1, omittingEmptySubsequences: false)[1].trimmed)
         }
     }
 
@@ -96,7 +96,8 @@ package struct Settings: Equatable, Sendable {
         var lines: [String] = []
         var line = ""
         for character in text {
-            if character.isNewline {
+            // No accent combines with these.
+            if character == "\n" || character == "\r" || character == "\r\n" {
                 lines.append(line)
                 line = ""
             } else {
@@ -110,15 +111,16 @@ package struct Settings: Equatable, Sendable {
         guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
 
         var isEscaped = false
-        return text.filter {
+        let kept: String.UnicodeScalarView = text.unicodeScalars.filter {
             isEscaped = !isEscaped && $0 == "\\"
             return !isEscaped
         }
+        return String(kept)
     }
 
     /// The name that a line sets; nil for a comment.
     package static func name(inLine line: Substring) -> String? {
-        guard let equals = line.firstIndex(of: "=") else { return nil }
+        guard let equals = line.unicodeScalars.firstIndex(of: "=") else { return nil }
         let name = line[..<equals].trimmed
         return !name.isEmpty && name.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" } ? name : nil
     }
@@ -127,11 +129,11 @@ package struct Settings: Equatable, Sendable {
     package static func words(_ text: Substring) -> [String] {
         var words: [String] = []
         var word = ""
-        var quote: Character?
+        var quote: Unicode.Scalar?
         var isEscaped = false
-        for character in text {
+        for character in text.unicodeScalars {
             if isEscaped {
-                word.append(character)
+                word.unicodeScalars.append(character)
                 isEscaped = false
             } else if character == "\\", quote != "'" {
                 isEscaped = true
@@ -139,26 +141,15 @@ package struct Settings: Equatable, Sendable {
                 quote = nil
             } else if quote == nil, character == "\"" || character == "'" {
                 quote = character
-            } else if quote == nil, character.isWhitespace {
+            } else if quote == nil, character.isASCII, character.properties.isWhitespace {
                 if !word.isEmpty { words.append(word) }
                 word = ""
             } else {
-                word.append(character)
+                word.unicodeScalars.append(character)
             }
         }
 
         return word.isEmpty ? words : words + [word]
-    }
-
-    /// Quotes the text, if necessary, so that a shell reads it as one word.
-    package static func shellWord(_ text: String) -> String {
-        if !text.isEmpty, text.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.:,@=+".contains($0) }) { return text }
-        return "'" + text.map { $0 == "'" ? #"'\''"# : "\($0)" }.joined() + "'"
-    }
-
-    static func quoted(_ value: String) -> String {
-        guard value.contains(where: { $0.isWhitespace || "\"'\\".contains($0) }) else { return value }
-        return "\"" + value.map { "\"\\".contains($0) ? "\\\($0)" : "\($0)" }.joined() + "\""
     }
 }
 
@@ -166,7 +157,7 @@ package struct Settings: Equatable, Sendable {
 package enum MemberURL {
     /// The host of the first URL in a list; nil for a socket.
     package static func host(of urls: String) -> String? {
-        let parts = urls.prefix { $0 != "," }.split(separator: "/")
+        let parts = urls.prefix { $0 != "," }.split(atByte: "/")
         guard parts.count > 1, parts[0].hasPrefix("http") else { return nil }
         if parts[1].hasPrefix("[") { return String(parts[1].dropFirst().prefix { $0 != "]" }) }
         return String(parts[1].prefix { $0 != ":" })

@@ -72,7 +72,7 @@ package struct SharedSettings: Equatable, Sendable {
     /// The directory of the audit log, without which an older API server does not start.
     var auditDirectory: String? {
         guard let path = entries[Self.auditLog], path.hasPrefix("/") else { return nil }
-        return "/" + path.split(separator: "/").dropLast().joined(separator: "/")
+        return "/" + path.split(atByte: "/").dropLast().joined(separator: "/")
     }
 
     package static func isShared(_ element: String, of name: String) -> Bool {
@@ -169,10 +169,9 @@ extension K3sFacts {
 extension ServerRecord {
     /// Returns the text of a `config.yaml`. Its lists extend those of earlier files.
     static func yaml(_ settings: [String: [String]]) -> String {
-        func quoted(_ value: String) -> String { "'" + value.map { $0 == "'" ? "''" : "\($0)" }.joined() + "'" }
         let lines: [String] = settings.sorted { $0.key < $1.key }.map { name, values in
-            guard SharedSettings.isList(name) || values.count != 1 else { return "\(name): \(quoted(values[0]))\n" }
-            return "\(name)+:\n" + values.map { "  - \(quoted($0))\n" }.joined()
+            guard SharedSettings.isList(name) || values.count != 1 else { return "\(name): \(yamlString(values[0]))\n" }
+            return "\(name)+:\n" + values.map { "  - \(yamlString($0))\n" }.joined()
         }
         return lines.joined()
     }

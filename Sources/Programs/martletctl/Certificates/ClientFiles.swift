@@ -66,8 +66,8 @@ struct ClientFiles {
             let newEnd = try PeerCertificate(pem: parts[0]).notAfter
             if let end, end > newEnd, !mayShorten || isBehind(memberTime: newEnd - Int64(ttl.seconds)) {
                 return
-                    "Kept \(certificate), which is valid until \(CalendarText.second(end)). By the member's clock, a "
-                    + "new one would expire at \(CalendarText.second(newEnd))."
+                    "Kept \(certificate), which is valid until \(UTCTime.text(Int(end))). By the member's clock, a "
+                    + "new one would expire at \(UTCTime.text(Int(newEnd)))."
             }
 
             try SecretFile.write(parts[0], to: certificate, isSecret: false)

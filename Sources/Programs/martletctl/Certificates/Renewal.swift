@@ -61,7 +61,7 @@ struct Renewal: Report {
             throw CommandError(.io, "\(files.key) is missing. If the client is gone, remove this record")
         }
         if let end = files.end, end - Int64(ttlSeconds / 2) > Int64(time(nil)) {
-            return "\(files.certificate) is valid until \(CalendarText.second(end))."
+            return "\(files.certificate) is valid until \(UTCTime.text(Int(end)))."
         }
 
         var options = global
@@ -75,7 +75,7 @@ struct Renewal: Report {
         if let kept = try await files.issue(for: .seconds(Int64(ttlSeconds)), options) {
             throw CommandError.failure(kept + " Check the clocks")
         }
-        return "Renewed \(files.certificate) until \(CalendarText.second(files.end ?? 0))."
+        return "Renewed \(files.certificate) until \(UTCTime.text(Int(files.end ?? 0)))."
     }
 
     // MARK: The directory of the records

@@ -97,7 +97,7 @@ struct BackupListCommand: ParsableCommand {
                 table.append([
                     history.id?.hex(width: 16) ?? "-", members.isEmpty ? "-" : members,
                     UTCTime.text(history.start.seconds), UTCTime.text(history.end.seconds), "\(history.end.revision)",
-                    summary.keyCount.map { "\($0)" } ?? "-", HistorySummary.text(bytes: summary.sizeBytes),
+                    summary.keyCount.map { "\($0)" } ?? "-", Wording.bytes(summary.sizeBytes),
                 ])
                 json.object { json in
                     json.field("history", unlessEmpty: history.id?.hex(width: 16) ?? "")
@@ -124,7 +124,7 @@ struct WalkOptions: ParsableArguments {
     @Argument(help: ArgumentHelp("A directory, or s3://BUCKET/PREFIX.", valueName: "location"))
     var address: String
 
-    @Option(help: "Skip everything before this time: RFC 3339, or a duration such as \"2h ago\".")
+    @Option(help: ArgumentHelp("Skip everything before this time, such as \(GivenTime.examples)."))
     var since: String?
 
     @OptionGroup var options: LocationOptions
@@ -150,7 +150,7 @@ struct WalkOptions: ParsableArguments {
         }
 
         guard problemCount == 0 else {
-            throw CommandError.failure("the backups have \(problemCount) problem\(problemCount == 1 ? "" : "s")")
+            throw CommandError.failure("the backups have \(counted(problemCount, "problem"))")
         }
         return archive
     }

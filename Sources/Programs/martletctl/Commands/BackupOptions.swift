@@ -1,5 +1,6 @@
 import ArgumentParser
 import MartletBackups
+import MartletPrimitives
 import MartletRestore
 import MartletToolSupport
 
@@ -103,16 +104,20 @@ struct LocationOptions: ParsableArguments {
 
     /// Throws if `text` is a relative time, such as "10m ago", and this machine's clock is behind the backups.
     static func checkClock(for text: String?, against archive: BackupArchive) throws(CommandError) {
-        guard let text, UTCTime.parse(text) == nil else { return }
+        guard isRelative(text) else { return }
         try failingCommand { try archive.checkClock(now: UTCTime.now) }
     }
 
-    /// Parses the value of a flag for a time, in seconds since 1970.
+    /// True for a valid time that depends on this machine's clock.
+    static func isRelative(_ text: String?) -> Bool {
+        guard let text else { return false }
+        return (try? GivenTime(text, flag: "", now: UTCTime.now))?.isRelative == true
+    }
+
+    /// Parses the value of a flag for a time, in seconds since 1970. It tells the user how a local time was read.
     static func time(_ text: String, flag: String) throws(CommandError) -> Int {
-        guard let seconds = UTCTime.parse(text, now: UTCTime.now) else {
-            throw .badArguments(
-                "\(flag) takes a time with its zone, such as 2026-01-31T12:00:00Z, or a duration such as \"10m ago\"")
-        }
-        return seconds
+        let time = try GivenTime(text, flag: flag, now: UTCTime.now)
+        if let note = time.note { Output.error(note) }
+        return time.seconds
     }
 }

@@ -50,7 +50,7 @@ struct BackupRemoveCommand: ParsableCommand {
         }
 
         let snapshotCount = files.count { $0.name.kind == .snapshot }
-        let size = HistorySummary.text(bytes: files.reduce(0) { $0 + ($1.sizeBytes ?? 0) })
+        let size = Wording.bytes(files.reduce(0) { $0 + ($1.sizeBytes ?? 0) })
         let summary =
             "\(history); snapshots: \(snapshotCount), incremental files: \(files.count - snapshotCount), \(size)"
         guard yes else {

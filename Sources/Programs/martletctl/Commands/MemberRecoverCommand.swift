@@ -55,7 +55,7 @@ struct MemberRecoverCommand: AsyncParsableCommand {
     /// Throws unless another voter could lead the recovery.
     private func checkPeers(of directory: DataDirectory) throws(CommandError) {
         guard let members = StoredMembers(directory) else {
-            throw .failure("the store cannot be read: `martletctl doctor --data-dir \(dataDir)` says why")
+            throw .failure("the store cannot be read: `martletctl doctor --data-dir \(shellWord(dataDir))` says why")
         }
         guard members.ownID != .none else {
             throw .failure("\(directory.log) contains no log: if the member has --wal-dir, give that flag here too")

@@ -89,7 +89,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     var toRevision: Int64?
 
     @Option(
-        help: "From a backup location, restore the state at this time: RFC 3339, or a duration such as \"10m ago\".")
+        help: ArgumentHelp("From a backup location, restore the state at this time, such as \(GivenTime.examples)."))
     var toTime: String?
 
     @Flag(
@@ -138,7 +138,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         restore.logDirectory = Self.withoutSlashes(walDir)
         restore.revisionBump = bump
         restore.target = try target()
-        restore.isTimeRelative = toTime.map { UTCTime.parse($0) == nil } ?? false
+        restore.isTimeRelative = LocationOptions.isRelative(toTime)
         restore.history = location.history
         restore.chain = location.chain
         restore.identities = salvage ? [] : try location.keys.read()

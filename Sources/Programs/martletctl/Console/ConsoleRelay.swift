@@ -1,4 +1,5 @@
 import MartletClient
+import MartletPrimitives
 import MartletTransport
 import NIOCore
 
@@ -55,7 +56,7 @@ final class ConsoleRelay: HTTPResponder {
         guard bytes.count > prefix.count, difference == 0 else { return nil }
 
         let rest = String(decoding: bytes[prefix.count...], as: UTF8.self)
-        let isPlain = rest.split(separator: "/").allSatisfy { part in
+        let isPlain = rest.split(atByte: "/").allSatisfy { part in
             !part.hasPrefix(".") && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         }
         let isConsole = rest == "/console" || rest.hasPrefix("/console/")

@@ -1,6 +1,5 @@
 import Glibc
 import MartletDataTransfer
-import MartletDiagnosis
 import MartletPrimitives
 import MartletToolSupport
 import NIOCore

@@ -1,3 +1,4 @@
+import MartletPrimitives
 import MartletToolSupport
 import RemoteStore
 
@@ -38,7 +39,7 @@ struct ObjectChoice {
 
         guard skippedCount > 0 else { return nil }
         return TerminalText.line(
-            "cannot read the labels of \(skippedCount) object\(skippedCount == 1 ? "" : "s"), skipped (use kubectl): "
+            "cannot read the labels of \(counted(skippedCount, "object")), skipped (use kubectl): "
                 + examples.joined(separator: "; "))
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import MartletClient
+import MartletPrimitives
 import MartletToolSupport
 import MartletUndelete
 import RemoteStore

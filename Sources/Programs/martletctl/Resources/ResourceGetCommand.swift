@@ -215,9 +215,10 @@ struct ResourceGetCommand: AsyncParsableCommand {
 enum ObjectWords {
     static func parse(_ words: [String], resource: String?) throws(CommandError) -> (kind: String, names: [String]) {
         guard let first = words.first else { throw .badArguments("name a kind, such as configmaps") }
-        if let slash = first.firstIndex(of: "/") {
+        let parts = first.split(atByte: "/", maxSplits: 1, omittingEmptySubsequences: false)
+        if parts.count == 2 {
             guard words.count == 1 else { throw .badArguments("KIND/NAME must be the only argument") }
-            return (String(first[..<slash]), [String(first[first.index(after: slash)...])])
+            return (String(parts[0]), [String(parts[1])])
         }
         return (first, Array(words.dropFirst()))
     }

@@ -62,7 +62,7 @@ private func backupLocation(_ text: String) throws(CommandError) -> String {
 
     let path = text.hasPrefix("/") ? text : FileManager.default.currentDirectoryPath + "/" + text
     var parts: [Substring] = []
-    for part in path.split(separator: "/") where part != "." {
+    for part in path.split(atByte: "/") where part != "." {
         if part == ".." { _ = parts.popLast() } else { parts.append(part) }
     }
     return "/" + parts.joined(separator: "/")
@@ -230,7 +230,7 @@ struct RestoreCommand: AsyncParsableCommand {
     var key: String?
 
     @Option(
-        help: ArgumentHelp("Restore to this time: RFC 3339, or a relative time such as \"10m ago\".", valueName: "time")
+        help: ArgumentHelp("Restore to this time, such as \(GivenTime.examples).", valueName: "time")
     )
     var toTime: String?
 
@@ -270,6 +270,7 @@ struct RestoreCommand: AsyncParsableCommand {
             throw CommandError.badArguments("--before-upgrade chooses the moment: omit --to-revision and --to-time")
         }
         guard toRevision ?? 1 > 0 else { throw CommandError.badArguments("--to-revision must be positive") }
+        if let toTime { _ = try LocationOptions.time(toTime, flag: "--to-time") }
 
         try await consent.run { command in
             var request = RestoreRequest()

@@ -52,7 +52,7 @@ package struct TopView: Sendable {
         let cluster = responding.first.map { ($0.status?.header.clusterID ?? 0).hex() } ?? "unknown"
 
         var parts = [
-            "cluster \(cluster)", Self.count(now.members.count, "member") + ", \(responding.count) responding",
+            "cluster \(cluster)", counted(now.members.count, "member") + ", \(responding.count) responding",
         ]
         if let leader = now.leader {
             parts.append("leader \(Self.name(leader.member)), term \(leader.status?.raftTerm ?? 0)")
@@ -65,8 +65,6 @@ package struct TopView: Sendable {
         if votersUp < voters.count / 2 + 1 { parts.append("NO QUORUM RESPONDS") }
         return parts.joined(separator: "   ")
     }
-
-    private static func count(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 
     static func name(_ member: Etcdserverpb_Member) -> String {
         member.name.isEmpty ? member.id.hex() : member.name

@@ -1,4 +1,5 @@
 import ArgumentParser
+import MartletPrimitives
 import MartletToolSupport
 import MartletUndelete
 import RemoteStore

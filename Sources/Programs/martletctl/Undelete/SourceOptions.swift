@@ -86,7 +86,7 @@ struct MomentOptions: ParsableArguments {
     @Option(help: "Take the state right after this revision.")
     var toRevision: Int64?
 
-    @Option(help: "Take the state of backups at this time: RFC 3339, or a duration such as \"2h ago\".")
+    @Option(help: ArgumentHelp("Take the state of backups at this time, such as \(GivenTime.examples)."))
     var toTime: String?
 
     func check(_ origin: OriginOptions) throws(CommandError) {
@@ -94,7 +94,7 @@ struct MomentOptions: ParsableArguments {
             throw .badArguments("--to-revision and --to-time are mutually exclusive")
         }
         guard (toRevision ?? 1) > 0 else { throw .badArguments("--to-revision must be positive") }
-        if let toTime { _ = try LocationOptions.time(toTime, flag: "--to-time") }
+        if let toTime { _ = try GivenTime(toTime, flag: "--to-time", now: UTCTime.now) }
         try origin.check(needsTimes: toTime != nil)
     }
 
@@ -113,8 +113,9 @@ struct SinceTime {
     let seconds: Int
 
     init(_ given: String) throws(CommandError) {
-        // A bare duration, such as "2h", counts back from now.
-        text = if GoDuration(given) == nil { given } else { given + " ago" }
+        // This flag has always counted Go's durations back from now, even with a plus sign.
+        let isGoDuration = (GoDuration(given)?.nanoseconds ?? -1) >= 0
+        text = if isGoDuration { given + " ago" } else { given }
         seconds = try LocationOptions.time(text, flag: "--since")
     }
 }

@@ -16,14 +16,9 @@ package struct HistorySummary: Sendable, CustomStringConvertible {
     package var description: String {
         var parts = [history.description]
         if !memberNames.isEmpty { parts.append("members " + memberNames.joined(separator: ", ")) }
-        if let keyCount { parts.append("\(keyCount) key\(keyCount == 1 ? "" : "s")") }
-        if sizeBytes > 0 { parts.append(Self.text(bytes: sizeBytes)) }
+        if let keyCount { parts.append(counted(keyCount, "key")) }
+        if sizeBytes > 0 { parts.append(Wording.bytes(sizeBytes)) }
         return parts.joined(separator: "; ")
-    }
-
-    /// A size, rounded up.
-    package static func text(bytes: Int) -> String {
-        bytes < 10_000_000 ? "\((bytes + 999) / 1000) kB" : "\((bytes + 999_999) / 1_000_000) MB"
     }
 }
 

@@ -88,14 +88,14 @@ final class HTTPSession {
         }
 
         private static func unescaped(_ text: String) -> String {
-            let parts = text.split(separator: "&", omittingEmptySubsequences: false)
+            let parts = text.split(atByte: "&", omittingEmptySubsequences: false)
             var result = String(parts[0])
             for part in parts.dropFirst() {
-                let name = part.prefix { $0 != ";" }
+                let name = part.prefix(beforeByte: ";")
                 let number = name.hasPrefix("#x") ? UInt32(name.dropFirst(2), radix: 16) : UInt32(name.dropFirst())
                 let scalar = number.flatMap { Unicode.Scalar($0) }
                 result += entities[name] ?? scalar.map { String($0) } ?? "&\(name);"
-                result += part.dropFirst(name.count + 1)
+                result += Substring(part.utf8.dropFirst(name.utf8.count + 1))
             }
             return result
         }

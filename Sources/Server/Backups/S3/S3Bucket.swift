@@ -22,7 +22,7 @@ struct S3Bucket: BackupLocation {
     private let keyPrefix: String
 
     init(_ settings: LocationSettings, pause: @escaping BackupPause) throws {
-        let parts = settings.address.dropFirst(Self.scheme.count).split(separator: "/").map { String($0) }
+        let parts = settings.address.dropFirst(Self.scheme.count).split(atByte: "/").map { String($0) }
         let isPlain = parts.allSatisfy { HTTPSession.escaped($0) == $0 && $0 != "." && $0 != ".." }
         guard let bucket = parts.first, isPlain else {
             throw TransferError("the backup location must be s3://BUCKET/PREFIX with letters, digits and -._~")

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules for clients' certificates, the URLs in the member list, and members that respond but do not participate.
 extension Examination {
     /// True if members join with tokens, and get their certificates from the cluster.

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules for a member's backup location.
 extension Examination {
     /// The placeholder for the backup location in a suggested command, and the hint that explains it. The reports
@@ -71,7 +73,7 @@ extension Examination {
     /// Adds the critical finding for a single member that lacks changes which are in its backups. It has no peer that
     /// could stop it, so only the backups show that its history has continued elsewhere.
     private mutating func addOutdatedImage(_ member: ObservedMember, _ backups: BackupReport) {
-        let replacing = isSetUp ? "martletctl invite --replace \(member.title)" : "martletctl member replace"
+        let replacing = isSetUp ? "martletctl invite --replace \(shellWord(member.title))" : "martletctl member replace"
         add(
             .critical, .backupForked,
             "The backup location of \(member.title) has backups with changes that the member lacks: "

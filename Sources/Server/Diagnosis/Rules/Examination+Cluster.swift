@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules that compare members.
 extension Examination {
     /// Reports a lost quorum, a missing leader, members that do not respond, and a cluster of only two voters.
@@ -99,7 +101,7 @@ extension Examination {
 
     private func adviceToContinue(without silent: [ObservedMember]) -> String {
         isSetUp && silent.count == cluster.members.count - 1
-            ? "run martletctl invite --replace \(silent.map(\.title).joined(separator: ",")) on this host"
+            ? "run martletctl invite --replace \(shellWord(silent.map(\.title).joined(separator: ","))) on this host"
             : "start one intact member once with --force-new-cluster and add the others again; without such a member, "
                 + "restore a backup"
     }
@@ -107,12 +109,13 @@ extension Examination {
     /// The servers cannot find a store-only member that has moved at the same time as they have.
     private func adviceIfMoved(_ member: ObservedMember) -> String {
         guard isSetUp, member.isStoreOnly else { return "" }
-        return "If it runs at a new address, run martletctl setup --moved \(member.title)=ADDRESS on a server. "
+        return
+            "If it runs at a new address, run martletctl setup --moved \(shellWord(member.title))=ADDRESS on a server. "
     }
 
     private func replacement(of member: ObservedMember) -> String {
         if member.isStoreOnly { return "run martletctl invite --store-only on a server" }
-        if isSetUp { return "run martletctl invite --replace \(member.title) on another host" }
+        if isSetUp { return "run martletctl invite --replace \(shellWord(member.title)) on another host" }
         return hasOwnAuthority
             ? "replace it with martletctl invite --replace (martletctl member replace on hosts without setup)"
             : "run martletctl member remove \(member.id), and add it again with martletctl member add"

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules for one member and its host.
 extension Examination {
     mutating func checkDiskSpace(_ member: ObservedMember, _ disk: DiskReport) {

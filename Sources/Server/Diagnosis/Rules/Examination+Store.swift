@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules for the contents of the store, which all members share.
 extension Examination {
     static let compaction = "This command removes the history permanently, and clients that lag must list again:"

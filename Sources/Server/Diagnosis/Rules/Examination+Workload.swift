@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The rules for a client that loops or leaks objects.
 extension Examination {
     mutating func checkWorkload() {

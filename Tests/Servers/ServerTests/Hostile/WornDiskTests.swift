@@ -48,7 +48,7 @@ extension ServerTests {
                 let command = remedy.replacing("$ martletctl", with: try Binaries.martlet() + "ctl")
                 // This disk takes no new directories, so the result goes to another one, as the manual says.
                 let elsewhere = command.replacing(
-                    /--data-dir '[^']*' --replace/, with: "--data-dir " + rescued.folder.path("data"))
+                    /--data-dir \S+ --replace/, with: "--data-dir " + rescued.folder.path("data"))
                 let salvage = try await Shell.run(["sh", "-c", String(elsewhere)])
                 #expect(salvage.output.contains("3 keys"), "\(salvage)")
                 #expect(salvage.output.contains("Nothing is lost"), "\(salvage)")

@@ -2,6 +2,7 @@ import Foundation
 import MartletBackups
 import MartletClient
 import MartletEtcdAPI
+import MartletPrimitives
 import MartletServerProcesses
 import MartletTestSupport
 import Testing

@@ -39,18 +39,6 @@ extension ServerUnitTests {
             }
         }
 
-        @Test func timesAreReadWithTheirZone() {
-            for text in [
-                "2026-01-31T12:00:00Z", "2026-01-31t13:30:00.75+01:30", "2026-01-31 07:00:00-05:00", "1h10m ago",
-            ] {
-                #expect(UTCTime.parse(text, now: 1_769_865_000) == 1_769_860_800)
-            }
-
-            for text in ["2026-01-31T12:00:00", "2026-02-30T12:00:00Z", "10m", "-10m ago", "ago", ""] {
-                #expect(UTCTime.parse(text, now: 0) == nil)
-            }
-        }
-
         @Test func aChainWithoutASnapshotIsLeftOutWithAWarning() throws {
             let sound = [file(10), file(11, 20)]
             for later in [file(25, 30, chain: 2), file(25, 30, chain: 2, history: 8)] {

@@ -1,5 +1,6 @@
 import MartletClient
 import MartletEtcdAPI
+import MartletPrimitives
 import MartletServerProcesses
 import MartletTransport
 import MartletWire
@@ -169,7 +170,7 @@ package final class Runner {
         result.seconds = (ContinuousClock.now - start) / .seconds(1)
         guard case .failed(let message) = result.outcome else { return result }
 
-        result.command = (options.command + ["--exact", "--case", item.id]).map(Shell.quoted).joined(separator: " ")
+        result.command = (options.command + ["--exact", "--case", item.id]).map(shellWord).joined(separator: " ")
         if let reason = options.deviations.reason(for: item, failure: message) {
             result.outcome = .deviates(message, reason: reason)
         } else if !item.sharesModelCheck {

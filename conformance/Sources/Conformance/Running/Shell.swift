@@ -10,12 +10,6 @@ extension Shell {
         }
     }
 
-    /// Quotes a word for a shell, if that is necessary.
-    static func quoted(_ word: String) -> String {
-        let isPlain = !word.isEmpty && word.allSatisfy { $0.isLetter || $0.isNumber || "-_./:,=".contains($0) }
-        return isPlain ? word : "'" + word.replacing("'", with: #"'\''"#) + "'"
-    }
-
     /// Runs the user's command that restarts the store. Throws `SuiteError` if it fails.
     static func runRestart(_ line: String) async throws {
         // A store that the command starts needs the user's ETCD_ variables, and the signals that the suite ignores.

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// What the plans record and say about the backup location.
 extension HostFacts {
     /// Returns whether backups at the location are lost if the store's disk fails.
@@ -35,7 +37,7 @@ extension HostPlan {
         }
 
         guard !file.meantLocation.isEmpty else { return }
-        let command = "martletctl setup --backup-to \(Settings.shellWord(file.meantLocation))"
+        let command = "martletctl setup --backup-to \(shellWord(file.meantLocation))"
         tell("warning", "the backups were meant for \(file.meantLocation). When this host can write there: \(command)")
     }
 }
@@ -63,7 +65,7 @@ extension HostGoal {
         let others = situation.keepsStore ? host.store?.otherServers.map(\.title) ?? [] : []
         // The URLs are secrets.
         let flags = [
-            request.backupLocation.map { "--backup-to \(Settings.shellWord($0))" },
+            request.backupLocation.map { "--backup-to \(shellWord($0))" },
             request.notifyURL.map { $0.isEmpty ? "--notify ''" : "--notify URL" },
         ].compactMap { $0 }
         guard !others.isEmpty, !flags.isEmpty else { return [] }

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The configuration that a host should have after `setup`, and for each part the steps that are still needed.
 struct HostGoal {
     /// What k3s gets from this host.
@@ -241,8 +243,12 @@ struct HostGoal {
     /// its own directory, because it would undo a rotation.
     func tokenSteps(keepingDirectory: Bool) -> [Step] {
         // A k3s that asks for etcd never opens SQLite, whose block shows the remedy. So the drop-in logs the remedy.
+        // The path passes through the double quotes of the shell, inside the single quotes of systemd.
+        let path = host.layout.path(.k3sTLS).replacing(bytes: [
+            "\"": #"\\""#, "`": #"\\`"#, "\\": #"\\\\"#, "$": #"\\$$"#, "'": #"\'"#, "%": "%%", "\n": #"\n"#,
+        ])
         let remedy =
-            "ExecStartPre=-/bin/sh -c '[ -e \"\(host.layout.path(.k3sTLS))\" ] || echo k3s has lost its settings for "
+            "ExecStartPre=-/bin/sh -c '[ -e \"\(path)\" ] || echo k3s has lost its settings for "
             + "Martlet, which has its data. Run: martletctl setup'\n"
         let timers: String = isOneOfSeveral ? elections.variables : ""
         let common = HostFile.k3sDropInText(martletctl: host.installation.martletctl)

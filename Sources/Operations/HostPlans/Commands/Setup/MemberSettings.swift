@@ -98,7 +98,7 @@ struct MemberSettings {
         let directories = [storeTarget, host.layout.log].compactMap { $0 }.filter { !$0.isEmpty }
         // systemd refuses a symlink as a state directory.
         let link = storeTarget == nil ? "" : "StateDirectory=\n"
-        let mounts = directories.map { "RequiresMountsFor=\(Settings.quoted($0))\n" }.joined()
+        let mounts = directories.map { "RequiresMountsFor=\(unitWord($0))\n" }.joined()
         let needs = mounts + (metrics == nil ? "" : "Wants=\(Unit.metricsSocket.rawValue)\n")
         return HostFile.dropIn.fixedText + link + (needs.isEmpty ? "" : "[Unit]\n" + needs)
     }

@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// Gives this host the k3s settings and files that a server has saved. It overwrites no file, and installs no binary.
 struct ServerTransfer {
     private static let directories = "/etc/martlet/servers/"
@@ -86,7 +88,8 @@ struct ServerTransfer {
     /// The directory for the files that are not installed. Its name contains the record's checksum, so that two records
     /// never share one.
     var directory: String {
-        Self.directories + record.name.filter { $0 != "/" } + "-" + ServerRecord.File.checksum(Array(record.text.utf8))
+        Self.directories + record.name.replacing(bytes: ["/": ""]) + "-"
+            + ServerRecord.File.checksum(Array(record.text.utf8))
     }
 
     /// The manifests that were changed or added since the record was saved.
@@ -114,7 +117,7 @@ struct ServerTransfer {
     }
 
     private var ownManifests: [String] {
-        host.k3s.manifests.filter { !$0.hasSuffix(".skip") }.map { String($0.prefix { $0 != "/" }) }.distinct
+        host.k3s.manifests.filter { !$0.hasSuffix(".skip") }.map { String($0.prefix(beforeByte: "/")) }.distinct
     }
 
     private var directoryFiles: [(path: String, content: [UInt8])] {

@@ -156,7 +156,7 @@ final class LoopSlot: RPCDispatcher {
     /// Reports that the member is alive but not ready. Returns nil for a request that must wait for the services.
     private func respondWithoutServices(_ request: HTTPRequest) -> HTTPResponse? {
         let query = HTTPQuery(request.query)
-        switch request.path.split(separator: "/").first {
+        switch request.path.split(atByte: "/").first {
         case "metrics":
             return HTTPResponse(
                 status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: retained.pageBetweenMembers)

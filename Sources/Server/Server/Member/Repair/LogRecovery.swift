@@ -77,8 +77,10 @@ struct LogRecovery {
                 metadata: ["leader": "\(leader)", "last-index": "\(raft.lastIndex.load(ordering: .relaxed))"])
         }
 
-        let log: String = configuration.walDirectory.isEmpty ? "" : " --wal-dir \(configuration.walDirectory)"
-        var command = "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)\(log)"
+        let log: String =
+            configuration.walDirectory.isEmpty ? "" : " --wal-dir \(shellWord(configuration.walDirectory))"
+        var command =
+            "martletctl member accept-data-loss --data-dir \(shellWord(configuration.effectiveDataDirectory))\(log)"
         if !configuration.statefulSetNamespace.isEmpty {
             command = "kubectl -n \(configuration.statefulSetNamespace) exec \(configuration.name) -- \(command)"
         }

@@ -61,7 +61,7 @@ final class HTTPEndpoints: HTTPResponder {
         case "/health": return health
         case "/livez", "/readyz": return { self.probe(String(path.dropFirst()), only: nil, $0, $1) }
         default:
-            let parts = path.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+            let parts = path.split(atByte: "/", omittingEmptySubsequences: false).map(String.init)
             guard parts.count == 3, parts[0].isEmpty, ProbeCheck.names[parts[1]]?.contains(parts[2]) == true else {
                 return nil
             }

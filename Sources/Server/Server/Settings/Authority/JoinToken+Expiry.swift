@@ -1,4 +1,5 @@
 import MartletPeers
+import MartletPrimitives
 import MartletTransportSecurity
 
 extension JoinToken {
@@ -6,7 +7,7 @@ extension JoinToken {
 
     /// Returns the reason for refusing an expired token. `clock` names this process's clock in that message.
     func expiryText(clock: String) -> String {
-        "the token has expired: it was valid until \(CalendarText.second(expiry)), and \(clock) says "
-            + CalendarText.second(MemberPKI.now)
+        "the token has expired: it was valid until \(UTCTime.text(Int(expiry))), and \(clock) says "
+            + UTCTime.text(Int(MemberPKI.now))
     }
 }

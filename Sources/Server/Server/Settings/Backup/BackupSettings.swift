@@ -78,7 +78,7 @@ package struct BackupSettings: Sendable {
 
         let keys = Set(recipients.lowercased().split { $0 == "," || $0.isWhitespace }).sorted()
         return [
-            FlagReport(name: "backup-to", value: digest("a location", location.address.split(separator: "/"))),
+            FlagReport(name: "backup-to", value: digest("a location", location.address.split(atByte: "/"))),
             FlagReport(name: "backup-recipient", value: digest("keys", keys)),
             FlagReport(name: "backup-interval", value: "\(intervalSeconds)s"),
             FlagReport(name: "backup-keep", value: "\(kept.newest)"),

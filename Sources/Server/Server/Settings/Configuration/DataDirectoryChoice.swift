@@ -1,5 +1,6 @@
 import Glibc
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 
 /// Decides between the data directories that the settings name. A member must not serve an empty or an old store
@@ -88,7 +89,7 @@ struct DataDirectoryChoice {
     private static func nearestExisting(_ path: String) -> String {
         var existing = path
         while access(existing, F_OK) != 0, errno == ENOENT, existing != "." {
-            existing = existing.dropLast().lastIndex(of: "/").map { String(existing[...$0]) } ?? "."
+            existing = existing.dropLast().prefix(beforeLastByte: "/").map { $0 + "/" } ?? "."
         }
         return existing
     }
@@ -111,9 +112,9 @@ struct DataDirectoryChoice {
             let reason = String(cString: strerror(errno))
             throw ConfigurationError(
                 "\(path) cannot be written: \(reason). Create it, and give it to the service's user with "
-                    + "`chown -R martlet: \(path)`. Under systemd, choose a directory outside /usr, /etc, /home and "
-                    + "/root, or run `systemctl edit martlet` and add ReadWritePaths=\(path) and ProtectHome=read-only "
-                    + "to [Service]")
+                    + "`chown -R martlet: \(shellWord(path))`. Under systemd, choose a directory outside /usr, "
+                    + "/etc, /home and /root, or run `systemctl edit martlet` and add "
+                    + "ReadWritePaths=\(unitWord(path)) and ProtectHome=read-only to [Service]")
         }
 
         guard let resolved = realpath(existing, nil) else { return }
@@ -128,12 +129,12 @@ struct DataDirectoryChoice {
 
     /// Returns whether the innermost mount of a path comes from systemd's `PrivateTmp`. Source: proc_pid_mountinfo(5).
     static func isPrivate(_ path: String, mounts: String) -> Bool {
-        let parts = path.split(separator: "/")
+        let parts = path.split(atByte: "/")
         var innermost: (depth: Int, root: Substring) = (0, "")
         for fields in mounts.split(separator: "\n").map({ $0.split(separator: " ") }) where fields.count > 4 {
-            let point = fields[4].split(separator: "/")
+            let point = fields[4].split(atByte: "/")
             if parts.starts(with: point), point.count >= innermost.depth { innermost = (point.count, fields[3]) }
         }
-        return innermost.root.split(separator: "/").contains { $0.hasPrefix("systemd-private-") }
+        return innermost.root.split(atByte: "/").contains { $0.hasPrefix("systemd-private-") }
     }
 }

@@ -42,7 +42,7 @@ extension Flag {
         text.split(separator: ",").map { part in
             var url = part.trimmed
             // Only HTTP URLs are changed, because the path of a Unix socket has no host or port.
-            let components = url.split(separator: "/", omittingEmptySubsequences: false)
+            let components = url.split(atByte: "/", omittingEmptySubsequences: false)
             guard components.count >= 3, ["http:", "https:"].contains(where: components[0].lowercased().hasSuffix)
             else {
                 return url

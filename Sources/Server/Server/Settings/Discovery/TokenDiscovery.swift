@@ -31,7 +31,7 @@ struct TokenDiscovery {
 
         service = try DiscoveryClient(configuration.discovery, group: group, logger: logger)
         self.logger = logger
-        directory = "/_etcd/registry/" + token.split(separator: "/").joined(separator: "/")
+        directory = "/_etcd/registry/" + token.split(atByte: "/").joined(separator: "/")
         name = configuration.name
         ownKey = "\(directory)/members/\(id)"
         ownValue = InitialCluster(alone: configuration).description

@@ -1,6 +1,7 @@
 import CMartletZlib
 import Glibc
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 
 /// The rotated files of a log. They have etcd's names: `etcd.log` becomes `etcd-2026-01-31T23-59-59.999.log`, and a
@@ -19,7 +20,7 @@ struct LogBackups: Sendable {
     init(of path: String, _ rotation: LogRotation) {
         self.rotation = rotation
         directory = parentDirectory(of: path)
-        let name = path.split(separator: "/").last ?? ""
+        let name = path.split(atByte: "/").last ?? ""
         let dot = name.lastIndex(of: ".") ?? name.endIndex
         prefix = String(name[..<dot]) + "-"
         suffix = String(name[dot...])

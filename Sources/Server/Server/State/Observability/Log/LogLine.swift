@@ -47,7 +47,7 @@ package struct LogLine {
 
     /// A time of `WallClock` in UTC with microseconds, as RFC 3339 writes it.
     static func timestamp(_ nanoseconds: UInt64) -> String {
-        WallClock.text(nanoseconds, format: "%Y-%m-%dT%H:%M:%S", decimals: 6) + "Z"
+        UTCTime.preciseText(Int(nanoseconds / 1_000_000_000), microseconds: Int(nanoseconds / 1000 % 1_000_000))
     }
 
     private var levelName: String {

@@ -1,6 +1,7 @@
 import Glibc
 import Logging
 import MartletIOInterfaces
+import MartletPrimitives
 import MartletSystemIO
 
 /// A formatted line of the log, with its newline.
@@ -47,7 +48,7 @@ struct JournalOutput: LogOutput {
     var socketPath = "/run/systemd/journal/socket"
     /// Receives the lines that the journal does not take.
     let fallback: DescriptorOutput?
-    let identifier = ProcessArguments.programPath.split(separator: "/").last ?? "martlet"
+    let identifier = ProcessArguments.programPath.split(atByte: "/").last ?? "martlet"
 
     func write(_ records: [LogRecord]) {
         for record in records where !UnixDatagram.send(datagram(record), to: socketPath) { fallback?.write([record]) }
