@@ -16,8 +16,11 @@ package struct StoredObject {
     let relations: ObjectRelations?
     /// True if this object is from the source, and the target has its key.
     var isInTarget = false
+    /// True for Endpoints that somebody wrote for a Service without a selector.
+    private var isUsersEndpoints = false
 
-    init(_ record: KeyRecord, in registry: Registry) {
+    /// - Parameter parsed: The record's value, if the caller needs other parts of it too.
+    init(_ record: KeyRecord, in registry: Registry, parsed: ParsedObject? = nil) {
         key = record.key
         value = record.value
         revision = record.revision
@@ -27,7 +30,11 @@ package struct StoredObject {
 
         let bytes = record.value?.array ?? []
         form = location == nil ? .plain : StoredForm(bytes)
-        relations = location == nil ? nil : ObjectRelations(bytes)
+        let parsed = parsed ?? ParsedObject(bytes)
+        relations = location.flatMap { _ in parsed.relations }
+
+        guard location?.builtInName == "endpoints", !parsed.managers.isEmpty else { return }
+        isUsersEndpoints = !parsed.managers.contains { FieldManager.isKubernetes($0.name) }
     }
 
     var isTerminating: Bool { relations?.isTerminating == true }
@@ -42,7 +49,8 @@ package struct StoredObject {
     var isMadeByControllers: Bool {
         switch (location?.builtInName ?? "", location?.name ?? "") {
         case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): true
-        case ("endpoints", _), ("ipaddresses", _), ("pods", _): true
+        case ("endpoints", _): !isUsersEndpoints
+        case ("ipaddresses", _), ("pods", _): true
         case ("replicasets", _), ("controllerrevisions", _): relations?.hasController == true
         default: false
         }

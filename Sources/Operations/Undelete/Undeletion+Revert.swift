@@ -13,7 +13,7 @@ extension Undeletion {
             throw UndeleteError.failure("\(title) does not exist: `martletctl undelete` brings back a deleted object")
         }
         if live.values.contains(where: \.isTerminating) {
-            try refuseTerminating(guarded, live: live, precaution: try await warnOfVolumes())
+            try refuseTerminating(guarded, live: live, precaution: try await target.warnOfVolumes())
         }
 
         let newest = try await target.keys(withPrefix: key).revision

@@ -2,7 +2,8 @@
 //
 // Purpose: the *source* has the old versions, and the *target* is the store that gets them. `DeletionSearch` chooses
 // the source's revision, `UndeleteSelection` its objects, and `UndeletePlan` the writes. `DeletionLog` and
-// `DeletionGrouping` find the deletions that belong together. None of these five types has I/O.
+// `DeletionGrouping` find the deletions that belong together. None of these five types has I/O. The commands that
+// only read use `StoreHistory` instead.
 //
 // Terms: a *container* is a namespace or a CustomResourceDefinition. An object is *opaque* if its value is encrypted or
 // in an unknown format. *Live* values are the target's current ones.
@@ -16,7 +17,6 @@
 // - A revert replaces an object only if the object has not changed since the plan.
 
 import MartletBackups
-import MartletClient
 package import MartletPrimitives
 import MartletTransport
 package import RemoteStore
@@ -28,90 +28,27 @@ package struct Undeletion {
 
     private static let namedObjectsMax = 5
 
-    package private(set) var source: UndeleteSource
-    let target: UndeleteTarget
+    package let history: StoreHistory
     let hasAPIServer: Bool
     /// The check for values that the API server cannot decode; nil without an API server.
     let fault: Fault?
     package var allowsUnreadable = false
     package var allowsOtherCluster = false
 
-    package init(from source: UndeleteSource, to target: UndeleteTarget, hasAPIServer: Bool, fault: @escaping Fault) {
-        self.source = source
-        self.target = target
+    package init(_ history: StoreHistory, hasAPIServer: Bool, fault: @escaping Fault) {
+        self.history = history
         self.hasAPIServer = hasAPIServer
         self.fault = hasAPIServer ? fault : nil
     }
 
-    package var registry: Registry { target.registry }
-
-    /// A copy of this undeletion that reads from another source.
-    package func reading(_ other: UndeleteSource) -> Undeletion {
-        var undeletion = self
-        undeletion.source = other
-        return undeletion
-    }
-
-    /// The deletions of objects in the source, the newest first.
-    ///
-    /// - Parameters:
-    ///   - seconds: The earliest time of a deletion, as far as the source has times; nil for any.
-    ///   - hasWarned: True if an earlier call has named the volumes that are in danger.
-    package func deletions(since seconds: Int?, hasWarned: Bool = false) async throws -> [Deletion] {
-        do {
-            if !hasWarned { _ = try await warnOfVolumes() }
-        } catch let error as ClientError where error.isTemporary && !source.isStore {
-            target.progress.warn("the store does not respond (\(error)), so the list ends where \(source.title) does")
-            var saved: [Bytes: Int64] = [:]
-            let end = try await forEachRecord(withPrefix: registry.root) { saved[$0.key] = $0.createRevision }
-            return try await deletions(since: seconds, live: saved, at: end)
-        }
-
-        let keys = try await target.keys(withPrefix: Bytes(utf8: registry.root))
-        var deletions = try await deletions(since: seconds, live: keys.created, at: keys.revision)
-
-        let live = try await target.read(Set(deletions.flatMap(\.presentKeys)).sorted())
-        for index in deletions.indices { deletions[index].compare(with: live) }
-        return deletions
-    }
-
-    private func deletions(since seconds: Int?, live: [Bytes: Int64], at revision: Int64) async throws -> [Deletion] {
-        let (reader, _) = try await source.read(
-            target, through: revision,
-            reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: live)) }
-        )
-        if !reader.hasKeys, !source.isStore { try await refuseOtherSavedPrefix() }
-
-        let all = DeletionList(reader.log, live: live).all
-        return all.reversed().filter { !isKnown($0.seconds ?? 0, toBeBefore: seconds) }
-    }
-
-    /// Finds a kind that the target does not define, by its definition or its objects in the source.
-    ///
-    /// - Parameters:
-    ///   - guess: The resource that the user's word spells out, if it does.
-    ///   - match: Returns the resource of a definition, if that is the wanted one.
-    ///   - asksTarget: False to read only backups or a snapshot.
-    package func resource(
-        guess: Resource?, asksTarget: Bool, match: @escaping (_ definition: [UInt8]) -> Resource?
-    ) async throws -> Resource? {
-        var reader = KindReader(registry: registry, guess: guess, match: match)
-        var revision = Int64.max
-        if asksTarget {
-            revision = try await target.forEachKey(withPrefix: reader.prefixes[reader.prefixes.count - 1], at: 0) {
-                reader.add($0)
-                return false
-            }
-        }
-        if let found = reader.found { return found }
-
-        return try await source.read(target, through: revision, reader: { _ in reader }).reader.found
-    }
+    package var registry: Registry { history.registry }
+    package var source: UndeleteSource { history.source }
+    var target: UndeleteTarget { history.store }
 
     /// Plans to undo the latest deletion of a scope, or to restore its missing keys from the moment that the user has
     /// named. Writes nothing.
     package func plan(_ scope: UndeleteScope) async throws -> UndeleteReport {
-        let precaution = try await scope.isInRegistry ? warnOfVolumes() : ""
+        let precaution = try await scope.isInRegistry ? target.warnOfVolumes() : ""
 
         let guarded = scope.containers + (scope.isPrefix ? [] : [scope.key])
         // The search may take a while, so terminating objects are checked for both before and after it.
@@ -138,7 +75,7 @@ package struct Undeletion {
 
     /// Plans to undo the deletion that began with a revision. Writes nothing.
     package func plan(deletion number: Int64) async throws -> UndeleteReport {
-        let precaution = try await warnOfVolumes()
+        let precaution = try await target.warnOfVolumes()
 
         let root = Bytes(utf8: registry.root)
         let keys = try await target.keys(withPrefix: root)
@@ -259,28 +196,6 @@ package struct Undeletion {
         return (found, state)
     }
 
-    /// Warns of the volumes that are about to be erased. Callers do this first, because a search takes time. Returns
-    /// the precaution that must precede any advice to wait for a deletion.
-    func warnOfVolumes() async throws -> String {
-        let danger = try await volumeDanger()
-        let warning = danger.warning(live: try await target.read(danger.relatedKeys))
-        if let warning { target.progress.warn(warning) }
-        return danger.precaution(hasWarned: warning != nil)
-    }
-
-    private func volumeDanger() async throws -> VolumeDanger {
-        var danger = VolumeDanger(in: registry)
-        do {
-            try await target.forEachKey(withPrefix: registry.volumeKey(""), at: 0) { record in
-                danger.add(StoredObject(record, in: registry))
-                return true
-            }
-        } catch let error as ClientError where error.code == .permissionDenied {
-            // The user's role covers only some objects, so the command continues without the warning.
-        }
-        return danger
-    }
-
     /// Throws if a workload would come back while an object of the plan, or of its whole deletion, waits for an
     /// operator.
     private func refuseWaking(_ plan: UndeletePlan, beside deletion: Deletion?, precaution: String) async throws {
@@ -289,7 +204,7 @@ package struct Undeletion {
         let pending = PendingFinalizers(among: live.values)
         guard !pending.objects.isEmpty else { return }
 
-        let danger = try await volumeDanger()
+        let danger = try await target.volumeDanger()
         let more = danger.precautionForDependents(live: try await target.read(danger.relatedKeys))
         if let refusal = pending.refusal(of: plan, precaution: precaution + more) { throw refusal }
     }

@@ -1,6 +1,6 @@
 /// An entry of `metadata.managedFields`: a client of an API server, and the time of its last change.
 package struct FieldManager: Equatable {
-    /// The components of k3s all have the name of its binary.
+    /// Kubernetes' components in k3s all have the name of its binary.
     private static let kubernetesNames: Set<String> = [
         "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "k3s",
         "clusterrole-aggregation-controller", "api-priority-and-fairness-config-producer-v1",
@@ -17,8 +17,11 @@ package struct FieldManager: Equatable {
         self.seconds = seconds
     }
 
-    /// True for the name of one of Kubernetes' own components.
-    package static func isKubernetes(_ name: String) -> Bool { kubernetesNames.contains(name) }
+    /// True for the name of one of Kubernetes' own components. k3s' `deploy@NODE` is none, because it applies the
+    /// user's manifests.
+    package static func isKubernetes(_ name: String) -> Bool {
+        kubernetesNames.contains(name) || name.hasPrefix("k3s-supervisor@")
+    }
 
     /// The entries of a stored value that have a time.
     package static func all(in bytes: [UInt8]) -> [FieldManager] {
@@ -28,8 +31,11 @@ package struct FieldManager: Equatable {
             return metadata.all(17).compactMap { FieldManager(name: $0.text(1), seconds: $0[4].number(1)) }
         }
 
-        let entries = (try? ObjectFormat.parse(bytes))?["metadata"]?["managedFields"]?.array ?? []
-        return entries.compactMap { entry in
+        return all(among: (try? ObjectFormat.parse(bytes))?["metadata"]?["managedFields"]?.array ?? [])
+    }
+
+    static func all(among entries: [JSONValue]) -> [FieldManager] {
+        entries.compactMap { entry in
             FieldManager(
                 name: entry["manager"]?.string, seconds: entry["time"]?.string.flatMap(ObjectHeader.seconds(parsing:)))
         }
@@ -51,25 +57,22 @@ package struct FieldManager: Equatable {
     /// second.
     ///
     /// - Parameter seconds: The time of the write, if it is known.
-    package static func owner(of paths: [ObjectContent.Path], in new: [UInt8], after old: [UInt8], at seconds: Int?)
-        -> String?
-    {
-        guard let after = try? DecodedObject(new).object, let before = try? DecodedObject(old).object else {
-            return nil
-        }
-        let newest = all(in: old).map(\.seconds).max() ?? 0
-        let isReverted = (after.generation ?? 0) < (before.generation ?? 0)
+    package static func owner(
+        of paths: [ObjectContent.Path], in new: ParsedObject, after old: ParsedObject, at seconds: Int?
+    ) -> String? {
+        let newest = old.managers.map(\.seconds).max() ?? 0
+        let isReverted = (new.object?.generation ?? 0) < (old.object?.generation ?? 0)
         guard !isReverted else { return nil }
 
-        let owners = (after["metadata"]?["managedFields"]?.array ?? []).filter { entry in
-            guard paths.contains(where: { $0.isOwned(by: entry) }) else { return false }
-            guard let time = entry["time"]?.string.flatMap(ObjectHeader.seconds(parsing:)) else { return true }
+        let owners = new.ownerships.filter { owner in
+            guard paths.contains(where: { $0.isOwned(by: owner.entry) }) else { return false }
+            guard let time = owner.seconds else { return true }
 
             // An old entry means that the write has bypassed the API server.
             return time >= newest && Int(time) >= (seconds ?? 0) - skewSecondsMax
         }
 
-        let names = Set(owners.compactMap { $0["manager"]?.string })
+        let names = Set(owners.compactMap { $0.entry["manager"]?.string })
         guard names.count == 1 else { return nil }
         return names.first
     }

@@ -10,25 +10,28 @@ extension ObjectCollection {
     /// compacts its history during the call, which can then be repeated.
     public func history(_ name: String, namespace: String? = nil) async throws(ObjectStoreError) -> ObjectHistory {
         let key = try store.key(resource, namespace: namespace, name: name)
-        return ObjectHistory(key: key, resource: resource, parts: [try await store.storage.history(of: key)])
+        var versions: [ObjectVersion] = []
+        let revisions = try await store.storage.forEachVersion(of: key) { versions.append($0) }
+        return ObjectHistory(key: key, resource: resource, parts: [ObjectHistory.Part(versions, in: revisions)])
     }
 }
 
 extension StorageClient {
-    package func history(of key: String) async throws(ObjectStoreError) -> ObjectHistory.Part {
+    /// Passes on the versions of a key, the oldest first. Returns the revisions that they cover.
+    package func forEachVersion(of key: String, _ body: (ObjectVersion) -> Void) async throws(ObjectStoreError)
+        -> ClosedRange<Int64>
+    {
         let oldest = try await oldestRevision(of: key)
         let (current, newest) = try await get(key)
 
-        var versions: [ObjectVersion] = []
         if let first = try await get(key, revision: oldest).record {
-            versions.append(
-                ObjectVersion(revision: first.modRevision, createRevision: first.createRevision, bytes: first.value))
+            body(ObjectVersion(revision: first.modRevision, createRevision: first.createRevision, bytes: first.value))
         }
 
         // The watch needs a last event to stop at, because the progress reports of older versions of etcd can overtake
         // the events. The last event of a missing key is unknown, but among all keys every revision has one.
         let last = current?.modRevision ?? newest
-        guard last > oldest else { return ObjectHistory.Part(versions, in: oldest...max(oldest, newest)) }
+        guard last > oldest else { return oldest...max(oldest, newest) }
 
         var reached = oldest
         let compacted = try await watch(current == nil ? nil : key, from: oldest + 1) { response in
@@ -37,14 +40,14 @@ extension StorageClient {
                 guard reached <= last, event.kv.key.elementsEqual(key.utf8) else { continue }
 
                 let bytes = event.type == .delete ? nil : Array(event.kv.value)
-                versions.append(ObjectVersion(revision: reached, createRevision: event.kv.createRevision, bytes: bytes))
+                body(ObjectVersion(revision: reached, createRevision: event.kv.createRevision, bytes: bytes))
             }
             return reached < last || response.fragment
         }
         guard compacted == nil else {
             throw ObjectStoreError(.expired, "the history was compacted while it was read: try again", key: key)
         }
-        return ObjectHistory.Part(versions, in: oldest...newest)
+        return oldest...newest
     }
 
     /// The oldest revision whose state can be read. The server reports it only when it refuses a watch of an older one.

@@ -10,6 +10,9 @@ package struct ObjectContent {
             case element(String)
         }
 
+        /// The keys of labels, annotations and ConfigMaps are shorter than this.
+        private static let nameScalarsMax = 400
+
         let steps: [Step]
         let isRemoved: Bool
 
@@ -18,11 +21,42 @@ package struct ObjectContent {
             var text = ""
             for step in steps {
                 switch step {
-                case .member(let name): text += "." + name
-                case .element(let name): text += "[\(name)]"
+                case .member(let name): text += "." + Self.shortened(name)
+                case .element(let name): text += "[\(Self.shortened(name))]"
                 }
             }
             return String(text.unicodeScalars.dropFirst())
+        }
+
+        private static func shortened(_ name: String) -> String {
+            let start = name.unicodeScalars.prefix(nameScalarsMax)
+            guard start.endIndex < name.endIndex else { return name }
+            return String(start) + "..."
+        }
+    }
+
+    /// The paths of the fields that differ, up to a budget for their names. The other fields are only counted.
+    package struct Difference {
+        package private(set) var paths: [Path] = []
+        package private(set) var omittedCount = 0
+        private var freeBytes: Int
+
+        fileprivate init(bytesMax: Int) { freeBytes = bytesMax }
+
+        fileprivate var count: Int { paths.count + omittedCount }
+
+        fileprivate mutating func add(_ steps: [Path.Step], isRemoved: Bool) {
+            guard freeBytes > 0 else {
+                omittedCount += 1
+                return
+            }
+
+            paths.append(Path(steps: steps, isRemoved: isRemoved))
+            for step in steps {
+                switch step {
+                case .member(let name), .element(let name): freeBytes -= name.utf8.count + 1
+                }
+            }
         }
     }
 
@@ -41,6 +75,10 @@ package struct ObjectContent {
     /// Returns nil if the value cannot be decoded.
     package init?(_ bytes: [UInt8]) {
         guard let decoded = try? DecodedObject(bytes, skipsBookkeeping: true) else { return nil }
+        self.init(decoded: decoded)
+    }
+
+    init(decoded: DecodedObject) {
         unknownFields = decoded.unknownFields.filter(\.hasValue)
         fields = decoded.object.fields
 
@@ -69,22 +107,29 @@ package struct ObjectContent {
 
     /// The fields that differ from an older version, in the order of their names.
     package func changes(since old: ObjectContent, in resource: Resource) -> [Path] {
-        var paths: [Path] = []
-        Self.compare(old.fields, fields, at: [], into: &paths)
+        difference(since: old, in: resource, bytesMax: .max).paths
+    }
+
+    /// Like `changes`, within a budget. Each path repeats the names above it, so all may be far larger than the object.
+    package func difference(since old: ObjectContent, in resource: Resource, bytesMax: Int = 256 << 10) -> Difference {
+        var paths = Difference(bytesMax: bytesMax)
 
         // The mask decides which names inside a Secret may be shown.
         let objects = [old.fields, fields].map { Unstructured(fields: $0.object ?? [:]) }
         if objects.contains(where: { SecretMask.applies(to: $0, in: resource) }) {
             let before = SecretMask.masked(old.fields, against: fields, note: "before")
-            paths = []
             Self.compare(before, SecretMask.masked(fields, against: old.fields, note: "after"), at: [], into: &paths)
+        } else {
+            Self.compare(old.fields, fields, at: [], into: &paths)
         }
 
         let unknown = Set(unknownFields).symmetricDifference(old.unknownFields).map(\.description)
-        return paths + Set(unknown).sorted().map { Path(steps: [.member($0)], isRemoved: false) }
+        for name in Set(unknown).sorted() { paths.add([.member(name)], isRemoved: false) }
+        return paths
     }
 
-    private static func compare(_ old: JSONValue, _ new: JSONValue, at steps: [Path.Step], into paths: inout [Path]) {
+    private static func compare(_ old: JSONValue, _ new: JSONValue, at steps: [Path.Step], into paths: inout Difference)
+    {
         guard old != new else { return }
         let countBefore = paths.count
 
@@ -96,14 +141,14 @@ package struct ObjectContent {
         } else if let before = elements(of: old), let after = elements(of: new) {
             for name in Set(before.keys).union(after.keys).sorted() {
                 guard let first = before[name], let second = after[name] else {
-                    paths.append(Path(steps: steps + [.element(name)], isRemoved: !after.keys.contains(name)))
+                    paths.add(steps + [.element(name)], isRemoved: !after.keys.contains(name))
                     continue
                 }
                 compare(first, second, at: steps + [.element(name)], into: &paths)
             }
         }
 
-        if paths.count == countBefore { paths.append(Path(steps: steps, isRemoved: new == .null)) }
+        if paths.count == countBefore { paths.add(steps, isRemoved: new == .null) }
     }
 
     private static func members(of value: JSONValue) -> [String: JSONValue]? {

@@ -14,7 +14,7 @@ public struct ObjectVersion: Sendable, Hashable {
     public internal(set) var manager: String?
     /// The time of the write in seconds since 1970, if it is known. The store itself records no times.
     public internal(set) var seconds: Int64?
-    let createRevision: Int64
+    package let createRevision: Int64
 
     package init(revision: Int64, createRevision: Int64, bytes: [UInt8]?, seconds: Int64? = nil) {
         resourceVersion = ResourceVersion(rawValue: revision)
@@ -44,16 +44,6 @@ public struct ObjectHistory: Sendable {
             let start = min(revisions.lowerBound, versions.first?.resourceVersion.rawValue ?? .max)
             self.revisions = start...revisions.upperBound
         }
-
-        /// True if the parts have different changes in the revisions that both know.
-        package func contradicts(_ other: Part) -> Bool {
-            func writes(of part: Part, within other: Part) -> [ObjectVersion] {
-                part.versions.filter { $0.bytes != nil && other.revisions.contains($0.resourceVersion.rawValue) }
-            }
-            return !writes(of: self, within: other).elementsEqual(writes(of: other, within: self)) {
-                $0.resourceVersion == $1.resourceVersion && $0.bytes == $1.bytes
-            }
-        }
     }
 
     /// The object's key in the store.
@@ -61,7 +51,6 @@ public struct ObjectHistory: Sendable {
     /// The oldest version comes first. The list is empty if no known revision has the object.
     public private(set) var versions: [ObjectVersion] = []
     package let resource: Resource
-    package let parts: [Part]
     /// The revisions of which every change is known, in order. There is a gap between any two ranges.
     package private(set) var known: [ClosedRange<Int64>] = []
 
@@ -69,7 +58,6 @@ public struct ObjectHistory: Sendable {
     package init(key: String, resource: Resource, parts: [Part]) {
         self.key = key
         self.resource = resource
-        self.parts = parts
 
         for range in parts.map(\.revisions).sorted(by: { $0.lowerBound < $1.lowerBound }) {
             if let last = known.last, range.lowerBound <= last.upperBound {

@@ -74,6 +74,8 @@ package struct ObjectRelations: Sendable, Equatable {
         }
     }
 
+    init(fields: JSONValue) { read(fields) }
+
     private mutating func read(_ object: JSONValue) {
         apiVersion = object["apiVersion"]?.string ?? ""
         let metadata = object["metadata"]

@@ -16,9 +16,10 @@ package struct PrefixSearch {
         prefixes.append(String(decoding: key.dropLast(Self.landmark.utf8.count), as: UTF8.self))
     }
 
-    /// Names the flag that finds the objects; nil if the expected prefix has keys, or no other prefix has.
+    /// Names the flag that finds the objects; nil if the expected prefix has keys, or no other prefix has. It is
+    /// also nil for a prefix that the user has chosen, which may well be empty.
     package var advice: String? {
-        guard !hasExpectedKeys, !prefixes.isEmpty else { return nil }
+        guard root == "/registry/", !hasExpectedKeys, !prefixes.isEmpty else { return nil }
 
         let flags = prefixes.map { "--storage-prefix \($0)/" }.joined(separator: " or ")
         return ControlCharacters.escaped(

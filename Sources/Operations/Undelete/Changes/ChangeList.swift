@@ -5,6 +5,8 @@ package import RemoteStore
 package struct ChangeQuery {
     /// The earliest time of a change; nil for any.
     package var sinceSeconds: Int?
+    /// The latest time of a change; nil for any.
+    package var untilSeconds: Int?
     package var resource: Resource?
     package var namespace: String?
     package var names: [String] = []
@@ -12,11 +14,14 @@ package struct ChangeQuery {
     package var includesRoutine = false
     package var keepsValues = false
     package var changesMax = 1000
+    /// Only the changes with these revisions are wanted.
+    var revisions: ClosedRange<Int64> = 1...Int64.max
 
     package init() {}
 
     /// A namespace counts as a part of itself.
     func includes(_ location: ObjectLocation) -> Bool {
+        guard resource == nil || resource?.path == location.resource.path else { return false }
         guard names.isEmpty || names.contains(location.name) else { return false }
         guard let namespace, resource?.isNamespaced != false else { return true }
         return location.namespace == namespace || location.isNamespace && location.name == namespace
@@ -73,7 +78,7 @@ package struct ChangeList {
             let isFull = changes.count >= query.changesMax || sizeBytes > Self.sizeBytesMax
 
             if !query.includesRoutine, let indices = listed[series], indices.count == Self.repeatsMax {
-                changes[indices[indices.count - 1]].earlierCount += 1 + change.earlierCount
+                changes[indices[indices.count - 1]].absorb(change)
             } else if isFull || change.revision < cutRevision {
                 cutCount += 1 + change.earlierCount
                 cutRevision = max(cutRevision, change.revision)

@@ -1,37 +1,39 @@
 import MartletBackups
-import MartletPrimitives
 import RemoteStore
 
 /// Finds what a change did, who made it, and whether it is routine. In doubt, a change is not routine.
 extension ListedChange {
-    mutating func describeCreation(_ record: KeyRecord, in registry: Registry) {
+    mutating func describeCreation(_ new: ReadVersion) {
         action = .created
-        noteWriter(of: record, after: nil)
+        noteWriter(of: new, after: nil)
         // An `undelete` writes the old entries of `managedFields` again, so their time does not date a creation.
-        seconds = record.seconds
+        seconds = new.record.seconds
 
         // A kubelet registers its Node, but somebody has added that machine.
-        if location.builtInName != "nodes" { judgeWrite(of: StoredObject(record, in: registry), after: nil) }
+        if location.builtInName != "nodes" { judgeWrite(of: new.object, after: nil) }
     }
 
-    mutating func describeModification(
-        from old: KeyRecord, to new: KeyRecord, _ content: ObjectContent?, in registry: Registry
-    ) {
-        let object = StoredObject(new, in: registry)
+    mutating func describeModification(from old: ReadVersion, to new: ReadVersion) {
+        let object = new.object
         noteWriter(of: new, after: old)
+        wasTerminating = old.object.isTerminating
 
-        if let content, let before = old.content {
-            let paths = content.changes(since: before, in: location.resource)
-            fields = paths.map(\.description)
-            manager = manager ?? FieldManager.owner(of: paths, in: new.bytes, after: old.bytes, at: new.seconds)
+        if let content = new.parsed.content, let before = old.parsed.content {
+            let difference = content.difference(since: before, in: location.resource)
+            fields = difference.paths.map(\.description)
+            omittedFieldCount = difference.omittedCount
+            manager =
+                manager
+                ?? FieldManager.owner(of: difference.paths, in: new.parsed, after: old.parsed, at: new.record.seconds)
         } else {
-            let forms = [object.form, StoredForm(old.bytes)]
+            let forms = [object.form, old.object.form]
             unreadable = forms.first { $0 != .plain }?.description ?? "damaged, or of an unknown kind"
         }
 
-        if fields.contains("metadata.deletionTimestamp") {
+        if object.isTerminating, !wasTerminating || fields.contains("metadata.deletionTimestamp") {
             action = .terminating
             fields = []
+            omittedFieldCount = 0
             describeDeletion(of: object)
         } else if object.isTerminating, fields.allSatisfy({ $0.hasSuffix(".finalizers") }) {
             routine = .derived
@@ -45,13 +47,13 @@ extension ListedChange {
         if isDisposable(object) { routine = .derived }
     }
 
-    mutating func noteWriter(of record: KeyRecord, after old: KeyRecord?) {
-        let earlier = old.map { FieldManager.all(in: $0.bytes) } ?? []
-        let entries = FieldManager.all(in: record.bytes)
+    mutating func noteWriter(of new: ReadVersion, after old: ReadVersion?) {
+        let earlier = old?.parsed.managers ?? []
+        let entries = new.parsed.managers
         guard let writer = FieldManager.writer(among: entries, after: earlier) else { return }
 
         // `undelete` and `revert` write old entries again. An API server creates an object with a single one.
-        let isStale = Int(writer.seconds) < (record.seconds ?? 0) - FieldManager.skewSecondsMax
+        let isStale = Int(writer.seconds) < (new.record.seconds ?? 0) - FieldManager.skewSecondsMax
         guard !isStale, old != nil || entries.count == 1 else { return }
 
         manager = writer.name
@@ -59,8 +61,8 @@ extension ListedChange {
         if !isInGap { seconds = seconds ?? Int(writer.seconds) }
     }
 
-    private mutating func judgeWrite(of object: StoredObject, after old: KeyRecord?) {
-        let isByUser = manager.map { $0.hasPrefix("kubectl") || $0 == "helm" } ?? false
+    private mutating func judgeWrite(of object: StoredObject, after old: ReadVersion?) {
+        let isByUser = manager.map { $0.hasPrefix("kubectl") || $0 == "helm" || $0 == "martletctl" } ?? false
         guard !isByUser else { return }
 
         // In a gap, the last writer need not be the only one.
@@ -70,17 +72,17 @@ extension ListedChange {
     }
 
     /// People also edit objects that have a controller, with any tool.
-    private func isByController(_ object: StoredObject, after old: KeyRecord?) -> Bool {
+    private func isByController(_ object: StoredObject, after old: ReadVersion?) -> Bool {
         let hasController = object.relations?.hasController == true
         guard let old else { return hasController }
 
         switch location.builtInName {
         // Their controllers often only remove fields, which records no manager.
         case "pods", "replicasets", "endpointslices": return hasController
-        case "endpoints": return FieldManager.all(in: old.bytes).contains { FieldManager.isKubernetes($0.name) }
+        case "endpoints": return old.parsed.managers.contains { FieldManager.isKubernetes($0.name) }
         // A new password or volume matters, even if an operator chose it.
         case "secrets", "persistentvolumeclaims": return false
-        default: return hasController && FieldManager.all(in: old.bytes).contains { $0.name == manager }
+        default: return hasController && old.parsed.managers.contains { $0.name == manager }
         }
     }
 
@@ -103,10 +105,4 @@ extension ObjectLocation {
         default: ReleaseRecord(self).map { _ in .derived }
         }
     }
-}
-
-extension KeyRecord {
-    fileprivate var bytes: [UInt8] { value?.array ?? [] }
-
-    var content: ObjectContent? { ObjectContent(bytes) }
 }

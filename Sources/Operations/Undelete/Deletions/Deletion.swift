@@ -28,6 +28,9 @@ package struct Deletion {
     let unfinishedKeys: [Bytes]
     /// The keys of the objects that were created or changed after the deletion began.
     let lateKeys: [Bytes]
+    let members: Set<ObjectLifetime.ID>
+    /// The revision at which the deletion of the last object began.
+    let lastRevision: Int64
 
     /// - Parameter live: The create revisions of the target's keys.
     init(_ group: DeletionGrouping.Group, _ causes: DeletionCauses, _ log: DeletionLog, live: [Bytes: Int64]) {
@@ -39,13 +42,15 @@ package struct Deletion {
         summary = Self.summary(of: group, causes)
         keys = Set(group.members.map { causes.endings[$0].id.key }).sorted()
 
-        let wanted = group.members.map { causes.endings[$0] }.filter { !$0.isRoutine && $0.service == nil }
+        let wanted = group.members.map { causes.endings[$0] }.filter { !$0.isRoutine && !$0.followsService }
         missingKeys = Set(wanted.map(\.id.key).filter { live[$0] == nil }).sorted()
         lateKeys =
             wanted.filter { $0.id.createRevision >= began && $0.holders.isEmpty }.map(\.id.key)
             + group.roots.filter { causes.endings[$0].lastChange > began }.map { causes.endings[$0].id.key }
 
         let all = group.members.map { causes.endings[$0] }
+        members = Set(all.map(\.id))
+        lastRevision = all.map(\.start.revision).max() ?? began
         unfinishedKeys = all.filter { live[$0.id.key] == $0.id.createRevision }.map(\.id.key)
         for lifetime in wanted where live[lifetime.id.key] != nil && identities[lifetime.id.key] == nil {
             identities[lifetime.id.key] = lifetime.identity

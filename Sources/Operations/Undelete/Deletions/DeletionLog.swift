@@ -13,6 +13,8 @@ struct DeletionLog {
     private static let madeByControllers: Set<String> = ["endpoints", "pods", "persistentvolumes"]
 
     let registry: Registry
+    /// The create revisions of the keys that exist now. Without a target, the end of the newest part supplies them.
+    private(set) var live: [Bytes: Int64]?
     private(set) var timeline = Timeline()
     /// The moments at which each unreadable Helm release record changed.
     private(set) var opaqueRecordChanges: [ObjectLifetime.ID: [Moment]] = [:]
@@ -38,9 +40,10 @@ struct DeletionLog {
     private var newestRecords: [String: (version: Int, id: ObjectLifetime.ID)] = [:]
 
     /// - Parameter live: The create revisions of the target's keys. They show the deletions after the source's end.
-    init(_ registry: Registry, live: [Bytes: Int64]) {
+    init(_ registry: Registry, live: [Bytes: Int64]?) {
         self.registry = registry
-        newer = live
+        self.live = live
+        newer = live ?? [:]
     }
 
     /// The objects whose deletion has begun, in the order in which it began.
@@ -54,8 +57,11 @@ struct DeletionLog {
     }
 
     /// Adds a key of the state at which a part begins, or the next change in that part.
-    mutating func add(_ record: KeyRecord) {
-        guard let location = registry.location(of: record.key), location.builtInName != "events" else { return }
+    ///
+    /// - Parameter parsed: The record's object, if the caller has it.
+    mutating func add(_ record: KeyRecord, as parsed: StoredObject? = nil) {
+        guard let location = parsed?.location ?? registry.location(of: record.key), location.builtInName != "events"
+        else { return }
         if location.builtInName == "leases" { return timeline.addLease(record) }
 
         var now = Moment(revision: record.revision, seconds: record.seconds)
@@ -72,7 +78,7 @@ struct DeletionLog {
 
         let isNew = firstCreated[record.key] == nil
         if isNew, !record.isChange { firstCreated[record.key] = record.createRevision }
-        let object = StoredObject(record, in: registry)
+        let object = parsed ?? StoredObject(record, in: registry)
         let known = open.removeValue(forKey: record.key)
         guard object.transience == nil else { return }
 
@@ -100,6 +106,11 @@ struct DeletionLog {
 
     /// Ends the part that covers these revisions, and infers the deletions in the gap after it.
     mutating func endPart(_ revisions: ClosedRange<Int64>) {
+        if live == nil {
+            newer = open.mapValues(\.id.createRevision)
+            live = newer
+        }
+
         let unseen = Moment(revision: revisions.upperBound + 1)
         let gapEnd = parts.last?.lowerBound ?? .max
         for var lifetime in open.values {

@@ -52,6 +52,9 @@ struct ObjectLifetime {
     /// The moment at which the deletion began. It is meaningful only if `began` is set.
     var start: Moment { began ?? Moment(revision: .max) }
 
+    /// True if Kubernetes creates the object again for its Service.
+    var followsService: Bool { service != nil && identity == nil }
+
     /// True if a revision lies between the beginning of the deletion and its end.
     func isEnding(at revision: Int64) -> Bool { start.revision <= revision && revision <= (finished?.revision ?? .max) }
 

@@ -39,6 +39,7 @@ protocol HistoryReader {
 extension HistoryReader {
     var needsGapsNamed: Bool { false }
     func note(_ revision: Int64, at seconds: Int) {}
+    func choice() throws -> SourceChoice? { nil }
 }
 
 /// Looks for the latest deletion of a scope, and notes what else was deleted.
@@ -140,6 +141,5 @@ struct KindReader: HistoryReader {
 
     func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int?) {}
     func needsOlderPart(isAdjacent: Bool, before seconds: Int) -> Bool { found == nil }
-    func choice() -> SourceChoice? { nil }
     func failure(source: String, advice: String) -> UndeleteError? { nil }
 }

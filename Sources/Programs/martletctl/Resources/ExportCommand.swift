@@ -40,8 +40,8 @@ struct ExportCommand: AsyncParsableCommand {
     @Flag(help: "Also export what a cluster creates by itself, such as Events and the Pods of a Deployment.")
     var includeGenerated = false
 
-    @Option(help: "The prefix of all keys of objects.")
-    var storagePrefix = "/registry"
+    @Option(help: ResourceOptions.prefixHelp)
+    var storagePrefix: String?
 
     @OptionGroup var origin: OriginOptions
     @OptionGroup var global: GlobalOptions
@@ -49,13 +49,12 @@ struct ExportCommand: AsyncParsableCommand {
     func run() async throws {
         let options = try exportOptions()
         let isJSON = try global.wantsJSON()
-        let objects = try ResourceOptions.parse(["--storage-prefix", storagePrefix])
 
-        try await global.undeletion(objects, from: openSource) { undeletion, store, progress in
+        try await global.history(prefix: storagePrefix, from: openSource) { history, store, progress in
             progress.update("exporting")
             do {
-                let report = try await export(options, undeletion, store)
-                if report.objectCount == 0 { try await undeletion.refuseOtherPrefix(store) }
+                let report = try await export(options, history, store)
+                if report.objectCount == 0 { try await history.refuseOtherPrefix(store) }
                 show(report, isJSON: isJSON, progress)
             } catch let error as IncompleteExport {
                 show(error.report, isJSON: isJSON, progress)
@@ -89,13 +88,13 @@ struct ExportCommand: AsyncParsableCommand {
         return source
     }
 
-    private func export(_ options: ExportOptions, _ undeletion: Undeletion, _ store: ObjectStore) async throws
+    private func export(_ options: ExportOptions, _ history: StoreHistory, _ store: ObjectStore) async throws
         -> ExportReport
     {
         guard origin.from != nil else { return try await store.export(to: directory, options: options) }
 
         var exporter = try Exporter(to: directory, root: store.root, options: options)
-        let revision = try await undeletion.forEachKey(withPrefix: store.root) { key, value, _ in
+        let revision = try await history.forEachKey(withPrefix: store.root) { key, value, _ in
             try exporter.add(key: String(decoding: key.array, as: UTF8.self), value: value.array)
         }
         return try exporter.finish(at: revision)

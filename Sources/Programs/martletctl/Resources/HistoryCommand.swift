@@ -41,14 +41,6 @@ struct HistoryCommand: AsyncParsableCommand {
     @OptionGroup var origin: OriginOptions
     @OptionGroup var global: GlobalOptions
 
-    /// The flags of the backups that continue the store's history; nil if there are none.
-    private var olderOrigin: OriginOptions? {
-        guard !backups.isEmpty else { return nil }
-        var older = origin
-        older.from = backups
-        return older
-    }
-
     func run() async throws {
         let compared = try comparedRevisions()
         guard origin.from == nil || backups.isEmpty else {
@@ -58,19 +50,27 @@ struct HistoryCommand: AsyncParsableCommand {
         let isJSON = try global.wantsJSON()
         let time = try since.map(SinceTime.init)
 
-        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: time?.text) }) {
-            undeletion, store, progress in
-            let history = try await read(since: compared.min() ?? 1, time, undeletion, store, progress)
+        try await global.history(prefix: objects.storagePrefix, from: { try origin.open($0, relativeTime: time?.text) })
+        { history, store, progress in
+            let (resource, key) = try await object(history, store, progress)
+            var query = VersionQuery(key: key, resource: resource)
+            query.sinceSeconds = time?.seconds
+            query.comparedRevisions = compared
+            query.needsChanges = !brief
+            query.showsSecrets = secrets.showSecrets
+
+            let list = try await read(query, relativeTime: time?.text, history, store, progress)
             let printer = HistoryPrinter(
-                history: history, isJSON: isJSON, showsSecrets: secrets.showSecrets, source: origin.from,
+                list: list, isJSON: isJSON, showsSecrets: secrets.showSecrets, source: origin.from,
                 hasBackups: !backups.isEmpty, sinceSeconds: time?.seconds)
 
-            if history.versions.isEmpty { try await undeletion.refuseOtherPrefix(store) }
+            if list.versions.isEmpty { try await history.refuseOtherPrefix(store) }
             try printer.refuseEmpty()
             if let old = compared.first {
                 progress.print(try printer.comparison(from: old, to: compared.dropFirst().first))
             } else {
-                progress.print(try printer.versions(withChanges: !brief))
+                progress.end()
+                try printer.printVersions(withChanges: !brief)
             }
         }
     }
@@ -88,24 +88,18 @@ struct HistoryCommand: AsyncParsableCommand {
     }
 
     private func read(
-        since oldest: Int64, _ time: SinceTime?, _ undeletion: Undeletion, _ store: ObjectStore,
+        _ query: VersionQuery, relativeTime: String?, _ history: StoreHistory, _ store: ObjectStore,
         _ progress: ProgressDisplay
-    ) async throws -> ObjectHistory {
-        let (resource, key) = try await object(undeletion, store, progress)
-        if origin.from != nil {
-            let parts = try await undeletion.history(of: key, since: oldest, seconds: time?.seconds)
-            return ObjectHistory(key: key, resource: resource, parts: parts)
-        }
-
-        let recent = ObjectHistory(key: key, resource: resource, parts: [try await store.storage.history(of: key)])
-        guard let olderOrigin, recent.knownSince.rawValue > oldest || time != nil else { return recent }
+    ) async throws -> VersionList {
+        let recent = try await history.versions(query, in: store)
+        let needsBackups = recent.outline.knownSince.rawValue > query.oldestRevision || query.sinceSeconds != nil
+        guard !backups.isEmpty, needsBackups else { return recent }
 
         // The backup location may be slow or may hang, so the user learns first how to do without it.
         Output.error("Reading older versions from \(backups); --backups '' skips that.")
         do {
-            try olderOrigin.check()
-            let source = try olderOrigin.open(progress, relativeTime: time?.text)
-            return try await undeletion.reading(source).extend(recent, to: oldest, seconds: time?.seconds)
+            let source = try origin.openBackups(backups, of: store, progress, relativeTime: relativeTime)
+            return try await history.extend(recent, with: source)
         } catch {
             Output.error("Warning: the backups in \(backups) are not used: \(error)")
             return recent
@@ -114,14 +108,18 @@ struct HistoryCommand: AsyncParsableCommand {
 
     /// Resolves the named object. If the store does not know its kind, the backups are tried, because they may still
     /// contain the definition of a deleted kind.
-    private func object(_ undeletion: Undeletion, _ store: ObjectStore, _ progress: ProgressDisplay) async throws -> (
+    private func object(_ history: StoreHistory, _ store: ObjectStore, _ progress: ProgressDisplay) async throws -> (
         resource: Resource, key: String
     ) {
         do {
-            return try await objects.object(named: words, in: store, undeletion, onlyReads: true)
-        } catch let error as CommandError where error.code == .failure {
-            guard let source = try? olderOrigin?.open(progress, relativeTime: nil) else { throw error }
-            return try await objects.object(named: words, in: store, undeletion.reading(source))
+            return try await KindLookup(resource: objects.resource, store: store, history: history)
+                .object(named: words, namespace: objects.namespace, onlyReads: true)
+        } catch let error as CommandError where error.code == .failure && !backups.isEmpty {
+            guard let source = try? origin.openBackups(backups, of: store, progress, relativeTime: nil) else {
+                throw error
+            }
+            return try await KindLookup(resource: objects.resource, store: store, history: history.reading(source))
+                .object(named: words, namespace: objects.namespace)
         }
     }
 }

@@ -6,7 +6,7 @@ import RemoteStore
 
 /// Formats an object's history, and says which revisions it does not cover.
 struct HistoryPrinter {
-    let history: ObjectHistory
+    let list: VersionList
     let isJSON: Bool
     let showsSecrets: Bool
     /// The backups or the snapshot that were read instead of the store; nil if the store was read.
@@ -18,10 +18,11 @@ struct HistoryPrinter {
 
     /// The number of versions that are left out. After a version that is recent enough, no time is believed.
     private var earlyCount: Int {
-        let old = history.versions.prefix { $0.seconds.map { isKnown(Int($0), toBeBefore: sinceSeconds) } ?? true }
+        let old = list.versions.prefix { $0.seconds.map { isKnown(Int($0), toBeBefore: sinceSeconds) } ?? true }
         return old.lastIndex { $0.seconds != nil }.map { $0 + 1 } ?? 0
     }
 
+    private var history: ObjectHistory { list.outline }
     private var newest: Int64 { history.known.last?.upperBound ?? 0 }
 
     private var advice: String {
@@ -30,7 +31,7 @@ struct HistoryPrinter {
 
     /// Throws if the history contains no version of the object.
     func refuseEmpty() throws {
-        guard history.versions.isEmpty else { return }
+        guard list.versions.isEmpty else { return }
 
         let problem = "\(history.key): no known revision has such an object. Check its name and namespace."
         throw CommandError.failure(([problem] + (try limits()).map(\.text)).joined(separator: "\n"))
@@ -58,31 +59,31 @@ struct HistoryPrinter {
         return json.text + "\n"
     }
 
-    func versions(withChanges: Bool) throws -> String {
-        if isJSON { return json(withChanges: withChanges) }
+    /// Prints one version at a time, because all changes together may not fit into memory.
+    func printVersions(withChanges: Bool) throws {
+        if isJSON { return try printJSON(withChanges: withChanges) }
 
         var limits = try limits()[...]
-        var text = ""
-        if let early = history.versions.prefix(earlyCount).last {
-            limits = limits.drop { $0.before <= early.resourceVersion.rawValue }
-            text = "The versions up to revision \(early.resourceVersion) are older than --since.\n"
+        if let early = list.versions.prefix(earlyCount).last {
+            limits = limits.drop { $0.before <= early.revision }
+            Output.write(text: "The versions up to revision \(early.revision) are older than --since.\n")
         }
 
-        for (index, version) in history.versions.enumerated().dropFirst(earlyCount) {
-            while let limit = limits.first, limit.before <= version.resourceVersion.rawValue {
-                text += limits.removeFirst().text + "\n"
+        for version in list.versions.dropFirst(earlyCount) {
+            while let limit = limits.first, limit.before <= version.revision {
+                Output.write(text: limits.removeFirst().text + "\n")
             }
 
-            text += Self.heading(of: version) + "\n"
+            Output.write(text: Self.heading(of: version) + "\n")
             guard withChanges, version.action != .deleted else { continue }
-            let changes = history.changes(at: index, showsSecrets: showsSecrets)
-            text += changes.isEmpty ? "  (no change of the content)\n" : changes
+            let changes = try list.changes(of: version)
+            Output.write(text: changes.isEmpty ? "  (no change of the content)\n" : changes)
         }
-        return text + limits.map { $0.text + "\n" }.joined()
+        Output.write(text: limits.map { $0.text + "\n" }.joined())
     }
 
-    private static func heading(of version: ObjectVersion) -> String {
-        var text = "Revision \(version.resourceVersion): \(version.action.rawValue)"
+    private static func heading(of version: ListedVersion) -> String {
+        var text = "Revision \(version.revision): \(version.action.rawValue)"
         if let seconds = version.seconds { text += " at \(UTCTime.text(Int(seconds)))" }
         if let manager = version.manager { text += " by \(manager)" }
         return TerminalText.line(text)
@@ -111,7 +112,7 @@ struct HistoryPrinter {
         return limits
     }
 
-    private func json(withChanges: Bool) -> String {
+    private func printJSON(withChanges: Bool) throws {
         func writeRanges(to json: inout JSONText) {
             for range in history.known {
                 json.object { json in
@@ -121,24 +122,24 @@ struct HistoryPrinter {
             }
         }
 
-        func writeVersions(to json: inout JSONText) {
-            for (index, version) in history.versions.enumerated().dropFirst(earlyCount) {
-                json.object { json in
-                    json.field("revision", version.resourceVersion.rawValue)
-                    json.field("action", version.action.rawValue)
-                    json.field("time", unlessEmpty: version.seconds.map { UTCTime.text(Int($0)) } ?? "")
-                    json.field("manager", unlessEmpty: version.manager ?? "")
-                    if withChanges { json.field("diff", history.changes(at: index, showsSecrets: showsSecrets)) }
-                }
-            }
-        }
+        var ranges = JSONText()
+        ranges.array(writeRanges)
+        Output.write(text: #"{"key":\#(JSONText.quoted(history.key)),"knownRevisions":\#(ranges.text),"versions":["#)
 
-        var json = JSONText()
-        json.object { json in
-            json.field("key", history.key)
-            json.field("knownRevisions", array: writeRanges)
-            json.field("versions", array: writeVersions)
+        var separator = ""
+        for version in list.versions.dropFirst(earlyCount) {
+            let changes: String? = if withChanges { try list.changes(of: version) } else { nil }
+            var json = JSONText()
+            json.object { json in
+                json.field("revision", version.revision)
+                json.field("action", version.action.rawValue)
+                json.field("time", unlessEmpty: version.seconds.map { UTCTime.text(Int($0)) } ?? "")
+                json.field("manager", unlessEmpty: version.manager ?? "")
+                if let changes { json.field("diff", changes) }
+            }
+            Output.write(text: separator + json.text)
+            separator = ","
         }
-        return json.text + "\n"
+        Output.write(text: "]}\n")
     }
 }

@@ -22,14 +22,17 @@ struct ResourceCommand: AsyncParsableCommand {
 
 /// The flags of all commands on objects.
 struct ResourceOptions: ParsableArguments {
+    static let defaultPrefix = "/registry"
+    static var prefixHelp: ArgumentHelp { "The prefix of all keys of objects; \(defaultPrefix) by default." }
+
     @Option(name: [.customShort("n", allowingJoined: true), .long], help: "The namespace; \"default\" if omitted.")
     var namespace: String?
 
     @Option(help: "The resource of an unknown kind: PLURAL[.GROUP][:cluster].")
     var resource: String?
 
-    @Option(help: "The prefix of all keys of objects.")
-    var storagePrefix = "/registry"
+    @Option(help: ResourceOptions.prefixHelp)
+    var storagePrefix: String?
 
     init() {}
 
@@ -99,7 +102,7 @@ extension GlobalOptions {
     func withStore<Result: Sendable>(
         _ options: ResourceOptions, _ body: (ObjectStore, EtcdClient) async throws -> Result
     ) async throws -> Result {
-        try await withStore(prefix: options.storagePrefix, body)
+        try await withStore(prefix: options.storagePrefix ?? ResourceOptions.defaultPrefix, body)
     }
 
     func withStore<Result: Sendable>(

@@ -99,25 +99,27 @@ struct ResourceGetCommand: AsyncParsableCommand {
     private func printSaved(_ word: String, _ names: [String], _ choice: inout ObjectChoice) async throws {
         guard !watch else { throw CommandError.badArguments("--watch cannot be used with --from or --to-revision") }
 
-        try await global.undeletion(options, from: { try moment.open(origin, $0) }) { undeletion, store, progress in
-            let resource = try await options.resolveForReading(word, store, undeletion)
+        try await global.history(prefix: options.storagePrefix, from: { try moment.open(origin, $0) }) {
+            history, store, progress in
+            let lookup = KindLookup(resource: options.resource, store: store, history: history)
+            let resource = try await lookup.resolveForReading(word)
             var namespace: String?
             if resource.isNamespaced, !allNamespaces { namespace = options.namespace ?? "default" }
             let prefix = store.root + resource.path + "/" + (namespace.map { $0 + "/" } ?? "")
 
             var found: [OpaqueObject] = []
-            let revision = try await undeletion.forEachKey(withPrefix: prefix) { key, value, revision in
-                guard let location = undeletion.registry.location(of: key) else { return }
+            let revision = try await history.forEachKey(withPrefix: prefix) { key, value, revision in
+                guard let location = history.registry.location(of: key) else { return }
                 var object = OpaqueObject(name: location.name, namespace: location.namespace, bytes: value.array)
                 object.identity.resourceVersion = ResourceVersion(rawValue: revision)
                 if names.isEmpty || names.contains(location.name), choice.includes(object) { found.append(object) }
             }
-            if found.isEmpty { try await undeletion.refuseOtherPrefix(store) }
+            if found.isEmpty { try await history.refuseOtherPrefix(store) }
             progress.end()
 
             if let missing = names.first(where: { name in !found.contains { $0.identity.name == name } }) {
                 throw CommandError.failure(
-                    "\(prefix)\(missing): there is no such object at revision \(revision) of \(undeletion.source.title)"
+                    "\(prefix)\(missing): there is no such object at revision \(revision) of \(history.source.title)"
                 )
             }
             let printer = ObjectPrinter(resource: resource, output: output, hasNamespace: allNamespaces)

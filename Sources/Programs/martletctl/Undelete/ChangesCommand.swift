@@ -10,10 +10,10 @@ struct ChangesCommand: AsyncParsableCommand {
         commandName: "changes", abstract: "List what changed, and the commands that revert it",
         usage: "martletctl changes [KIND [NAME ...]] [<options>]",
         discussion: """
-            Each entry shows when a Kubernetes object changed, by which field manager, and in which fields. The newest \
-            comes first. Leases, Events, changes of the status alone and what controllers derive are only counted. On \
-            a host that was configured by `setup`, the list covers the last day of its backups. With --from, the \
-            command needs no running store. It writes nothing, and never prints the values of Secrets.
+            Each entry shows what one command or tool changed, and how to undo it. The newest comes first. Leases, \
+            Events, changes of the status alone and what controllers derive are only counted. On a host that was \
+            configured by `setup`, the list covers the last day of its backups. With --from, the command needs no \
+            running store. It writes nothing, and never prints the values of Secrets.
             """)
 
     @Argument(help: ArgumentHelp("Only this kind, and these names; or KIND/NAME.", valueName: "kind"))
@@ -21,14 +21,23 @@ struct ChangesCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "List the changes from this time on: RFC 3339, or a duration such as \"12h ago\"; the last day of the "
-                + "backups by default.", valueName: "time"))
+            "List the changes from this time on, such as \"12h ago\" or yesterday; one day of the backups by default.",
+            valueName: "time"))
     var since: String?
+
+    @Option(help: ArgumentHelp("List the changes up to this time.", valueName: "time"))
+    var until: String?
 
     @Option(name: [.customShort("n", allowingJoined: true), .long], help: "Only this namespace; all by default.")
     var namespace: String?
 
-    @Flag(help: "List routine and repeated changes too.")
+    @Flag(name: [.customShort("A"), .long], help: "List all namespaces (the default).")
+    var allNamespaces = false
+
+    @Option(name: [.customShort("o", allowingJoined: true), .long], help: "With json, the same as -w json.")
+    var output: String?
+
+    @Flag(help: "List each change on its own, including routine and repeated ones.")
     var all = false
 
     @Flag(help: "Show each change as a diff. Without this flag, no values are printed.")
@@ -46,8 +55,8 @@ struct ChangesCommand: AsyncParsableCommand {
     @Option(help: "The resource of an unknown kind: PLURAL[.GROUP][:cluster].")
     var resource: String?
 
-    @Option(help: "The prefix of all keys of objects.")
-    var storagePrefix = "/registry"
+    @Option(help: ResourceOptions.prefixHelp)
+    var storagePrefix: String?
 
     @OptionGroup var origin: OriginOptions
     @OptionGroup var global: GlobalOptions
@@ -55,32 +64,40 @@ struct ChangesCommand: AsyncParsableCommand {
     func run() async throws {
         try checkFlags()
         let time = try since.map(SinceTime.init)
-        let isJSON = try global.wantsJSON()
-        var objects = try ResourceOptions.parse(["--storage-prefix=" + storagePrefix])
-        objects.resource = resource
+        let untilSeconds = try until.map { try LocationOptions.time($0, flag: "--until") }
+        guard (time?.seconds ?? .min) <= (untilSeconds ?? .max) else {
+            throw CommandError.badArguments("--until is before --since")
+        }
 
-        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: time?.text) }) {
-            undeletion, store, progress in
+        var global = global
+        if let output { global.writeOut = output }
+        let isJSON = try global.wantsJSON()
+        let relativeTime = time?.text ?? until
+
+        try await global.history(prefix: storagePrefix, from: { try origin.open($0, relativeTime: relativeTime) }) {
+            history, store, progress in
             var query = ChangeQuery()
-            query.sinceSeconds = time?.seconds ?? undeletion.source.startOfLastDay
+            query.sinceSeconds = time?.seconds
+            query.untilSeconds = untilSeconds
             query.namespace = namespace
             query.includesRoutine = all
             query.keepsValues = diff
             query.changesMax = limit
             if !words.isEmpty {
                 let (kind, names) = try ObjectWords.parse(words, resource: resource)
-                query.resource = try await objects.resolveForReading(kind, store, undeletion)
+                let lookup = KindLookup(resource: resource, store: store, history: history)
+                query.resource = try await lookup.resolveForReading(kind)
                 query.names = names
             }
 
-            let report = try await search(query, relativeTime: time?.text, undeletion, progress)
+            let report = try await search(query, relativeTime: relativeTime, history, store, progress)
             if !report.hasObjects {
-                try await undeletion.refuseOtherPrefix(store)
+                try await history.refuseOtherPrefix(store)
                 Output.error("Warning: no known revision has such an object. Check the name and the namespace.")
             }
 
             let printer = ChangesPrinter(
-                report: report, showsDifferences: diff, source: origin.from, hasBackups: !backups.isEmpty)
+                report: report, source: origin.from, hasBackups: !backups.isEmpty)
             if isJSON { return progress.print(printer.json) }
             progress.print(printer.text)
         }
@@ -89,6 +106,10 @@ struct ChangesCommand: AsyncParsableCommand {
     private func checkFlags() throws(CommandError) {
         guard limit > 0 else { throw .badArguments("--limit must be at least 1") }
         guard namespace != "" else { throw .badArguments("the namespace is empty") }
+        guard namespace == nil || !allNamespaces else { throw .badArguments("-n and -A exclude each other") }
+        guard output == nil || output == "json" else {
+            throw .badArguments("-o takes only json; --diff shows the values")
+        }
         guard resource == nil || !words.isEmpty else { throw .badArguments("--resource needs a kind") }
         guard origin.from == nil || backups.isEmpty else {
             throw .badArguments("--from and --backups exclude each other")
@@ -98,25 +119,31 @@ struct ChangesCommand: AsyncParsableCommand {
 
     /// Fails if the backups cannot be read, because the store's few minutes would pass for a quiet night.
     private func search(
-        _ query: ChangeQuery, relativeTime: String?, _ undeletion: Undeletion, _ progress: ProgressDisplay
+        _ query: ChangeQuery, relativeTime: String?, _ history: StoreHistory, _ store: ObjectStore,
+        _ progress: ProgressDisplay
     ) async throws -> ChangeReport {
-        guard !backups.isEmpty else { return try await undeletion.changes(query) }
+        guard !backups.isEmpty else {
+            try await history.warnOfVolumes()
+            return try await history.changes(query.withDefaultStart(in: history.source))
+        }
 
         do {
-            var options = origin
-            options.from = backups
-            try options.check()
-            progress.update("listing the backups")
-            var source = try options.open(progress, relativeTime: relativeTime)
-            source.flags += undeletion.source.flags
-
-            var query = query
-            query.sinceSeconds = query.sinceSeconds ?? source.startOfLastDay
-            return try await undeletion.changes(query, continuing: source)
+            try await history.warnOfVolumes()
+            let source = try origin.openBackups(backups, of: store, progress, relativeTime: relativeTime)
+            return try await history.changes(query.withDefaultStart(in: source), continuing: source)
         } catch {
             throw CommandError.failure(
                 "cannot read the store with the backups in \(backups): \(error)\n"
                     + "--backups '' reads only the store, and --from \(shellWord(backups)) only the backups")
         }
+    }
+}
+
+extension ChangeQuery {
+    /// Without `--since`, backups are read for the day before `--until`, or before their end.
+    fileprivate func withDefaultStart(in source: UndeleteSource) -> ChangeQuery {
+        var query = self
+        query.sinceSeconds = sinceSeconds ?? source.startOfLastDay.map { min($0, (untilSeconds ?? .max) - 86_400) }
+        return query
     }
 }

@@ -1,4 +1,3 @@
-import MartletBackups
 import MartletPrimitives
 import MartletToolSupport
 import MartletUndelete
@@ -6,19 +5,15 @@ import RemoteStore
 
 /// Formats a list of changes, and says what it leaves out.
 struct ChangesPrinter {
-    private static let fieldsMax = 4
     private static let gapsMax = 3
 
     let report: ChangeReport
-    let showsDifferences: Bool
     /// The backups or the snapshot that were read instead of the store; nil if the store was read.
     let source: String?
     /// True if backups have continued the store's history.
     let hasBackups: Bool
 
-    var text: String {
-        report.list.changes.map(entry).joined() + (summary + limits).map { TerminalText.line($0) + "\n" }.joined()
-    }
+    var text: String { entries.joined() + Self.text(of: summary + limits) }
 
     var json: String {
         func writeHidden(to json: inout JSONText) {
@@ -32,46 +27,89 @@ struct ChangesPrinter {
         }
 
         func writeChanges(to json: inout JSONText) {
-            for change in report.list.changes { json.object { write(change, to: &$0) } }
+            var numbers: [Int: Int] = [:]
+            for (number, group) in zip(1..., report.groups) {
+                for member in group.members { numbers[member] = number }
+            }
+
+            for (index, change) in report.list.changes.enumerated() {
+                json.object { json in
+                    write(change, to: &json)
+                    json.field("group", unlessZero: numbers[index] ?? 0)
+                }
+            }
+        }
+
+        func writeGroups(to json: inout JSONText) {
+            for (number, group) in zip(1..., report.groups) { json.object { Self.write(group, number, to: &$0) } }
         }
 
         var json = JSONText()
         json.object { json in
-            json.field("since", unlessEmpty: report.sinceSeconds.map(UTCTime.text) ?? "")
+            json.field("since", unlessEmpty: report.query.sinceSeconds.map(UTCTime.text) ?? "")
+            json.field("until", unlessEmpty: report.query.untilSeconds.map(UTCTime.text) ?? "")
             json.field("reachesBack", report.reachesBack)
             json.field("revisions", object: { Self.write(report.revisions, to: &$0) })
             json.field("gaps", array: writeGaps)
             json.field("changes", array: writeChanges)
+            json.field("groups", array: writeGroups)
             json.field("hidden", object: writeHidden)
             json.field("beyondLimit", report.list.cutCount)
         }
         return json.text + "\n"
     }
 
-    private func entry(_ change: ListedChange) -> String {
-        var moment = change.seconds.map(UTCTime.text) ?? "revision \(change.revision)"
-        if change.isInGap { moment = "after revision \(change.undoRevision)" }
+    private var entries: [String] {
+        guard report.query.includesRoutine else { return report.groups.map { entry($0) } }
 
-        var heading = "\(moment)  \(change.title) \(change.action.rawValue)"
-        if let manager = change.manager { heading += " by \(manager)" }
-        if !change.fields.isEmpty { heading += ": " + Self.list(change.fields, atMost: Self.fieldsMax) }
-        if let reason = change.unreadable { heading += ": it is \(reason)" }
-        if change.routine == .status { heading += ": only the status" }
-
-        var lines = [heading]
-        if let command = report.command(undoing: change) { lines.append("    " + command) }
-        if change.earlierCount > 0 {
-            lines.append("    and \(counted(change.earlierCount, "earlier change")) of it, which --all lists")
-        }
-
-        let text = lines.map { TerminalText.line($0) + "\n" }.joined()
-        guard showsDifferences else { return text }
-        return text + change.difference
+        let restores = report.groups.filter { $0.kind == .restore }.map { (revision: $0.revision, text: entry($0)) }
+        let changes = report.list.changes.map { (revision: $0.revision, text: entry($0)) }
+        return (changes + restores).sorted { $0.revision > $1.revision }.map(\.text)
     }
 
+    private func entry(_ change: ListedChange) -> String {
+        var lines = ["\(Self.moment(change.seconds, change.revision, newest: change))  \(change.summary)"]
+        if let command = report.command(undoing: change) { lines.append("    " + command) }
+
+        guard report.query.keepsValues else { return Self.text(of: lines) }
+        return Self.text(of: lines) + change.difference
+    }
+
+    private func entry(_ group: ChangeGroup) -> String {
+        let changes = group.members.map { report.list.changes[$0] }
+        var details = group.notes
+        if let command = group.command { details.append(command) }
+        if let command = group.commandForAll { details.append("To undo all of them: " + command) }
+        if group.earlierCount > 0 {
+            details.append("and \(counted(group.earlierCount, "earlier change")), which --all lists")
+        }
+
+        let heading = "\(Self.moment(group.seconds, group.revision, newest: changes.first))  \(group.summary)"
+        var text = Self.text(of: [heading] + details.map { "    " + $0 })
+        guard report.query.keepsValues else { return text }
+
+        for change in changes {
+            if change.summary != group.summary {
+                text += Self.text(of: ["Revision \(change.revision): \(change.summary)"])
+            }
+            text += change.difference
+        }
+        return text
+    }
+
+    private static func moment(_ seconds: Int?, _ revision: Int64, newest: ListedChange?) -> String {
+        if let seconds { return LocalTime.text(seconds) }
+        if let newest, newest.isInGap { return "after revision \(newest.undoRevision)" }
+        return "revision \(revision)"
+    }
+
+    private static func text(of lines: [String]) -> String { lines.map { TerminalText.line($0) + "\n" }.joined() }
+
     private var summary: [String] {
-        let span = report.sinceSeconds.map { " since \(UTCTime.text($0))" } ?? ""
-        var lines = ["Listed \(counted(report.list.changes.count, "change"))\(span)."]
+        var span = report.query.sinceSeconds.map { " since \(LocalTime.text($0))" } ?? ""
+        if let until = report.query.untilSeconds { span += " until \(LocalTime.text(until))" }
+        let count = if report.query.includesRoutine { report.list.changes.count } else { report.groups.count }
+        var lines = ["Listed \(counted(count, "change"))\(span)."]
 
         let hidden = ListedChange.Routine.allCases.compactMap { routine in
             report.list.hiddenCounts[routine].map { "\($0) \(Self.phrase(for: routine))" }
@@ -88,8 +126,9 @@ struct ChangesPrinter {
     /// A sentence for each part of the history that was not there to read.
     private var limits: [String] {
         var lines: [String] = []
-        if !report.gaps.isEmpty {
-            let gaps = Self.list(report.gaps.map { "\($0.lowerBound) to \($0.upperBound)" }, atMost: Self.gapsMax)
+        if !report.losses.isEmpty {
+            let first = report.losses.prefix(Self.gapsMax).map { "\($0.lowerBound) to \($0.upperBound)" }
+            let gaps = listed(first, of: report.losses.count)
             lines.append("The backups have a gap at the revisions \(gaps). Only the net changes of a gap are listed.")
         }
 
@@ -99,9 +138,10 @@ struct ChangesPrinter {
             lines.append(line)
         }
         if let source { lines.append("Changes after revision \(report.revisions.upperBound) are not in \(source).") }
-        if report.sinceSeconds != nil, report.list.changes.contains(where: { $0.seconds == nil }) {
-            lines.append("A change without a time may be older than --since.")
-        }
+
+        guard report.list.changes.contains(where: { $0.seconds == nil }) else { return lines }
+        if report.query.sinceSeconds != nil { lines.append("A change without a time may be older than --since.") }
+        if report.query.untilSeconds != nil { lines.append("A change without a time may be newer than --until.") }
         return lines
     }
 
@@ -116,24 +156,32 @@ struct ChangesPrinter {
         json.field("action", change.action.rawValue)
         json.field("manager", unlessEmpty: change.manager ?? "")
         json.field("fields", unlessEmpty: change.fields)
+        json.field("moreFields", unlessZero: change.omittedFieldCount)
         json.field("unreadable", unlessEmpty: change.unreadable ?? "")
         json.field("routine", unlessEmpty: change.routine?.rawValue ?? "")
         json.field("inGap", unlessFalse: change.isInGap)
         json.field("earlier", unlessZero: change.earlierCount)
 
         json.field("command", unlessEmpty: report.command(undoing: change) ?? "")
-        if showsDifferences { json.field("diff", change.difference) }
+        if report.query.keepsValues { json.field("diff", change.difference) }
+    }
+
+    private static func write(_ group: ChangeGroup, _ number: Int, to json: inout JSONText) {
+        json.field("group", number)
+        json.field("kind", group.kind.rawValue)
+        json.field("time", unlessEmpty: group.seconds.map(UTCTime.text) ?? "")
+        json.field("revisions", object: { write(group.revisions, to: &$0) })
+        json.field("objects", group.objectCount)
+        json.field("summary", group.summary)
+
+        json.field("notes", unlessEmpty: group.notes)
+        json.field("command", unlessEmpty: group.command ?? "")
+        json.field("commandForAll", unlessEmpty: group.commandForAll ?? "")
     }
 
     private static func write(_ revisions: ClosedRange<Int64>, to json: inout JSONText) {
         json.field("first", revisions.lowerBound)
         json.field("last", revisions.upperBound)
-    }
-
-    private static func list(_ items: [String], atMost count: Int) -> String {
-        let named = items.prefix(count).joined(separator: ", ")
-        guard items.count > count else { return named }
-        return "\(named) and \(items.count - count) more"
     }
 
     private static func phrase(for routine: ListedChange.Routine) -> String {

@@ -3,6 +3,7 @@ import MartletBackups
 import MartletPrimitives
 import MartletToolSupport
 import MartletUndelete
+import RemoteStore
 
 /// Lists the deletions of a source, each with the command that undoes it.
 struct DeletedCommand: AsyncParsableCommand {
@@ -27,8 +28,8 @@ struct DeletedCommand: AsyncParsableCommand {
                 + "host's backup location; an empty value means none.", valueName: "location"), completion: .directory)
     var backups = ""
 
-    @Option(help: "The prefix of all keys of objects.")
-    var storagePrefix = "/registry"
+    @Option(help: ResourceOptions.prefixHelp)
+    var storagePrefix: String?
 
     @OptionGroup var origin: OriginOptions
     @OptionGroup var global: GlobalOptions
@@ -39,24 +40,23 @@ struct DeletedCommand: AsyncParsableCommand {
         let named = time?.seconds
         try origin.check()
         let isJSON = try global.wantsJSON()
-        let objects = try ResourceOptions.parse(["--storage-prefix=" + storagePrefix])
 
-        try await global.undeletion(objects, from: { try origin.open($0, relativeTime: text) }) {
-            undeletion, store, progress in
-            if origin.from == nil { try await undeletion.refuseOtherPrefix(store) }
+        try await global.history(prefix: storagePrefix, from: { try origin.open($0, relativeTime: text) }) {
+            history, store, progress in
             if origin.from == nil, !backups.isEmpty {
-                return try await listBoth(undeletion, since: named, relativeTime: text, isJSON: isJSON, progress)
+                return try await listBoth(history, store, since: named, relativeTime: text, isJSON: isJSON, progress)
             }
 
-            let start = Self.start(of: undeletion.source, named: named)
+            let start = Self.start(of: history.source, named: named)
             if named != nil, start == nil {
-                Output.error("Warning: \(undeletion.source.title) has no times, so --since leaves nothing out")
+                Output.error("Warning: \(history.source.title) has no times, so --since leaves nothing out")
             }
-            let deletions = try await undeletion.deletions(since: start)
+            let deletions = try await history.deletions(since: start)
+            if deletions.isEmpty, origin.from == nil { try await history.refuseOtherPrefix(store) }
             progress.print(
                 isJSON
-                    ? Self.json(deletions, undeletion.source) : Self.text(deletions, undeletion.source, since: start))
-            if named == nil, !deletions.isEmpty { Self.tellOfEarlier(in: undeletion.source, than: start) }
+                    ? Self.json(deletions, history.source) : Self.text(deletions, history.source, since: start))
+            if named == nil, !deletions.isEmpty { Self.tellOfEarlier(in: history.source, than: start) }
         }
     }
 
@@ -69,21 +69,19 @@ struct DeletedCommand: AsyncParsableCommand {
     /// Lists the deletions in the store's history, and then those that only the backups contain. As text, the first
     /// part is printed before the backups are opened, because their location may hang.
     private func listBoth(
-        _ undeletion: Undeletion, since named: Int?, relativeTime: String?, isJSON: Bool, _ progress: ProgressDisplay
+        _ history: StoreHistory, _ store: ObjectStore, since named: Int?, relativeTime: String?, isJSON: Bool,
+        _ progress: ProgressDisplay
     ) async throws {
-        let all = try await undeletion.deletions(since: nil)
+        let all = try await history.deletions(since: nil)
         let recent = all.filter(\.canBeUndone)
-        let flags = undeletion.source.flags
+        let flags = history.source.flags
         if !isJSON { progress.print(Self.lines(recent, flags: flags).map { $0 + "\n" }.joined()) }
 
-        var older = (source: undeletion.source, deletions: all.filter { !$0.canBeUndone })
+        var older = (source: history.source, deletions: all.filter { !$0.canBeUndone })
         do {
-            var options = origin
-            options.from = backups
-            var source = try options.open(progress, relativeTime: relativeTime)
-            source.flags += flags
+            let source = try origin.openBackups(backups, of: store, progress, relativeTime: relativeTime)
             let start = Self.start(of: source, named: named)
-            let found = try await undeletion.reading(source).deletions(since: start, hasWarned: true)
+            let found = try await history.deletions(since: start, in: source)
             older = (source, found.filter { !$0.isCovered(by: recent) })
         } catch {
             let problem = "the backups in \(backups) cannot be read: \(error)"
@@ -93,9 +91,11 @@ struct DeletedCommand: AsyncParsableCommand {
             Output.error("Warning: earlier deletions are not listed, because \(problem)")
         }
 
+        if all.isEmpty, older.deletions.isEmpty { try await history.refuseOtherPrefix(store) }
+
         let start = Self.start(of: older.source, named: named)
         if isJSON {
-            progress.print(Self.json(recent, undeletion.source, older: older))
+            progress.print(Self.json(recent, history.source, older: older))
         } else if !older.deletions.isEmpty || recent.isEmpty {
             progress.print(Self.text(older.deletions, older.source, since: start))
         }

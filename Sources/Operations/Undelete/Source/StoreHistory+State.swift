@@ -3,7 +3,7 @@ package import MartletPrimitives
 package import RemoteStore
 
 /// Reads the objects of one moment. For backups and snapshots, that needs no running store.
-extension Undeletion {
+extension StoreHistory {
     /// Passes on the keys with a prefix, as they were at the source's moment or else at its end. Returns that revision.
     @discardableResult
     package func forEachKey(
@@ -42,10 +42,33 @@ extension Undeletion {
         return resolver.knownKind(named: word)?.resource ?? undefined
     }
 
+    /// Finds a kind that the store does not define, by its definition or its objects in the source.
+    ///
+    /// - Parameters:
+    ///   - guess: The resource that the user's word spells out, if it does.
+    ///   - match: Returns the resource of a definition, if that is the wanted one.
+    ///   - asksStore: False to read only backups or a snapshot.
+    package func resource(
+        guess: Resource?, asksStore: Bool, match: @escaping (_ definition: [UInt8]) -> Resource?
+    ) async throws -> Resource? {
+        var reader = KindReader(registry: registry, guess: guess, match: match)
+        var revision = Int64.max
+        if asksStore {
+            revision = try await store.forEachKey(withPrefix: reader.prefixes[reader.prefixes.count - 1], at: 0) {
+                reader.add($0)
+                return false
+            }
+        }
+        if let found = reader.found { return found }
+
+        return try await source.read(store, through: revision, reader: { _ in reader }).reader.found
+    }
+
     /// Throws if Kubernetes' objects are under another prefix. Callers ask this when they have found nothing.
-    package func refuseOtherPrefix(_ store: ObjectStore) async throws {
+    package func refuseOtherPrefix(_ objects: ObjectStore) async throws {
+        guard !isPrefixGiven else { return }
         guard source.isStore else { return try await refuseOtherSavedPrefix() }
-        if let advice = await store.prefixAdvice() { throw UndeleteError.failure(advice) }
+        if let advice = await objects.prefixAdvice() { throw UndeleteError.failure(advice) }
     }
 
     func refuseOtherSavedPrefix() async throws {
@@ -54,15 +77,9 @@ extension Undeletion {
         if let advice = search.advice { throw UndeleteError.failure(advice) }
     }
 
-    /// The revision up to which the store's history is read. Any other source ends by itself.
-    func newestRevision() async throws -> Int64 {
-        guard source.isStore else { return .max }
-        return try await target.keys(withPrefix: registry.systemNamespaceKey).revision
-    }
-
     func forEachRecord(withPrefix prefix: String, _ body: (KeyRecord) -> Void) async throws -> Int64 {
         let (_, state) = try await source.read(
-            target, through: try await newestRevision(), areas: [Bytes(utf8: prefix)],
+            store, through: try await newestRevision(), areas: [Bytes(utf8: prefix)],
             reader: { MomentReader(prefixes: [registry.systemNamespaceKey], limit: $0) }, body)
 
         guard let state else { throw UndeleteError.failure("\(source.title) lacks that moment") }
