@@ -2,18 +2,6 @@ import MartletMVCC
 import MartletPrimitives
 import MartletWire
 
-extension Event {
-    /// True if the key did not exist before.
-    var isCreation: Bool {
-        if isDelete { return false }
-
-        return withRecord { record in
-            guard let view = try? KeyValueView(decoding: record) else { return true }
-            return view.createRevision == view.modRevision
-        }
-    }
-}
-
 /// The events of one read from the store, as one list in the order of their revisions.
 struct EventBatch {
     private(set) var events: [Event] = []

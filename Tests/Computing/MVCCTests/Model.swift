@@ -237,7 +237,9 @@ struct Model {
         for (key, versions) in histories {
             for version in versions where version.revision.main > after && version.revision.main <= through {
                 let main = version.revision.main
-                let previous = main - 1 >= compact ? live(key, at: main - 1)?.record(key) : nil
+                let isCreation = !version.isTombstone && version.create == main
+                var previous: Bytes?
+                if main - 1 >= compact, !isCreation { previous = live(key, at: main - 1)?.record(key) }
                 found.append((version.revision, version.eventRecord(key), previous))
             }
         }

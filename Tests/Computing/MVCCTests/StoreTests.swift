@@ -397,6 +397,27 @@ struct Fixture {
         #expect(found.events[2].events[0].previous == nil)
     }
 
+    @Test func aKeyThatOneTransactionDeletesAndCreatesHasAPreviousValueOnlyInItsDeletion() throws {
+        let fixture = try Fixture(tailBytesMax: 0)
+        try fixture.put("a", "old")
+        try fixture.store.write { (transaction) throws(StoreError) in
+            _ = try withPointers("a", Bytes()) { (key, end) throws(StoreError) in
+                try transaction.deleteRange(key: key, end: end)
+            }
+            _ = try withPointers("a", "new") { (key, value) throws(StoreError) in
+                try transaction.put(key: key, value: value, lease: .none)
+            }
+        }
+        fixture.applied()
+        try fixture.persistAll()
+
+        let reader = try fixture.store.makeReader()
+        let found = try reader.historyEvents(after: 1, maxRevisions: 9, maxBytes: 1000, wantPrevious: true).events
+
+        #expect(found[1].events.map(\.isDelete) == [true, false])
+        #expect(found[1].events.map(\.previous) == [found[0].events[0].record, nil])
+    }
+
     @Test func usageOfAPrefix() throws {
         let fixture = try Fixture()
         for number in 0..<300 { try fixture.put(Bytes(utf8: "/p\(number % 3)/\(number)"), "v") }

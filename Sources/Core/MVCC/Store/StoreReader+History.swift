@@ -96,9 +96,11 @@ extension StoreReader {
         var result: [RevisionEvents] = []
         var bytes = 0
         var revisionBytes = 0
+        var lastMain = after
         var stored = try disk.seek(Revision(main: after + 1, sub: 0))
         while let record = stored, record.revision.main <= persisted {
-            let beginsRevision = result.last?.main != record.revision.main
+            let beginsRevision = lastMain != record.revision.main
+            lastMain = record.revision.main
             if beginsRevision {
                 let isFull = result.count >= maxRevisions || (bytes >= maxBytes && !result.isEmpty)
                 if isFull { return (result, result[result.count - 1].main) }
@@ -144,6 +146,8 @@ extension StoreReader {
 
             for inner in history[outer].encoded.indices {
                 let event = history[outer].encoded[inner]
+                if event.isCreation { continue }
+
                 let location = store.withState { state in event.withKey { findPrevious($0, at: before, state) } }
                 switch location {
                 case .none: continue

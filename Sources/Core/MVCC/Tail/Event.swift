@@ -49,6 +49,16 @@ package struct Event: Sendable {
     /// The size of the stored bytes. For a put that is the whole record, for a delete only its key field, as in etcd.
     @usableFromInline package var storedCount: Int { isDelete ? keyRange.upperBound : recordCount }
 
+    /// True if the event creates its key. It has no previous record, even if its transaction has deleted the key first.
+    package var isCreation: Bool {
+        if isDelete { return false }
+
+        return withRecord { record in
+            guard let view = try? KeyValueView(decoding: record) else { return true }
+            return view.createRevision == view.modRevision
+        }
+    }
+
     /// The approximate memory use of the event. A previous record counts in full, although it is often shared.
     package var footprintBytes: Int { recordCount + (previous?.count ?? 0) + 160 }
 
