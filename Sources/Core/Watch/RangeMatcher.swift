@@ -6,6 +6,8 @@ import MartletPrimitives
 /// A tree is a sorted array, in which each node has the greatest end of its subtree. It cannot grow, so new ranges form
 /// a new tree, which absorbs the trees that are not much larger. A range is thus moved O(log groups) times.
 struct RangeMatcher {
+    typealias Matches = [Unmanaged<WatcherGroup>]
+
     /// The number of new ranges that a lookup may compare one by one.
     private static let recentMax = 4
 
@@ -60,14 +62,16 @@ struct RangeMatcher {
         trees.append(IntervalTree(merged))
     }
 
-    /// Calls `body` with each group that watches `key`.
-    func forEachMatch(_ key: UnsafeRawBufferPointer, _ body: (WatcherGroup) -> Void) {
+    /// Replaces `matches` with the groups that watch `key`. They are valid until the next `release`.
+    func find(_ key: UnsafeRawBufferPointer, into matches: inout Matches) {
+        matches.removeAll(keepingCapacity: true)
+
         if !singleKeys.isEmpty, let group = singleKeys[Bytes(copying: key)] {
-            body(group)
+            matches.append(.passUnretained(group))
         }
-        for index in trees.indices { trees[index].forEachMatch(key, body) }
+        for index in trees.indices { trees[index].find(key, into: &matches) }
         for group in recent where group.range.contains(key) {
-            body(group)
+            matches.append(.passUnretained(group))
         }
     }
 
@@ -106,12 +110,11 @@ private struct IntervalTree {
         var end: Key
         /// The greatest end in the subtree.
         var endMax: Key
+        /// Nil if the range was removed. The group is not retained, because the matcher's dictionary holds it.
+        var group: Unmanaged<WatcherGroup>?
     }
 
     private var nodes: [Node] = []
-    // The groups are not retained, because the matcher's dictionary holds them. This avoids reference counting for each
-    // match.
-    private var slots: [Unmanaged<WatcherGroup>?] = []
     private var arena: [UInt8] = []
     private(set) var emptyCount = 0
 
@@ -121,42 +124,38 @@ private struct IntervalTree {
             return a.range.end! < b.range.end!
         }
 
-        slots = sorted.map { .passUnretained($0) }
         nodes.reserveCapacity(sorted.count)
         for (index, group) in sorted.enumerated() {
             group.slot = index
             let start = append(group.range.key)
             let end = group.range.end!.isEmpty ? Key(offset: 0, count: -1) : append(group.range.end!)
-            nodes.append(Node(start: start, end: end, endMax: end))
+            nodes.append(Node(start: start, end: end, endMax: end, group: .passUnretained(group)))
         }
 
         _ = setEndMax(0, nodes.count)
     }
 
     var count: Int { nodes.count }
-    var liveGroups: [WatcherGroup] { slots.compactMap { $0?.takeUnretainedValue() } }
+    var liveGroups: [WatcherGroup] { nodes.compactMap { $0.group?.takeUnretainedValue() } }
 
     mutating func removeGroup(at slot: Int) {
-        slots[slot] = nil
+        nodes[slot].group = nil
         emptyCount += 1
     }
 
-    func forEachMatch(_ key: UnsafeRawBufferPointer, _ body: (WatcherGroup) -> Void) {
-        guard !nodes.isEmpty else { return }
+    func find(_ key: UnsafeRawBufferPointer, into matches: inout RangeMatcher.Matches) {
         arena.withUnsafeBytes { arena in
             nodes.withUnsafeBufferPointer { nodes in
-                Self.visit(0, nodes.count, key, arena, nodes) { slot in
-                    slots[slot]?._withUnsafeGuaranteedRef { body($0) }
-                }
+                Self.visit(0, nodes.count, key, arena, nodes, &matches)
             }
         }
     }
 
-    /// Calls `body` with the index of each matching node from `low` up to, but not including, `high`. It is static and
-    /// works on borrowed memory, to avoid reference counting during the recursion.
+    /// Appends the group of each matching node from `low` up to, but not including, `high`. It works on borrowed memory
+    /// and takes no closure, because each level of the recursion would retain and release all that a closure captures.
     private static func visit(
         _ low: Int, _ high: Int, _ key: UnsafeRawBufferPointer, _ arena: UnsafeRawBufferPointer,
-        _ nodes: UnsafeBufferPointer<Node>, _ body: (Int) -> Void
+        _ nodes: UnsafeBufferPointer<Node>, _ matches: inout RangeMatcher.Matches
     ) {
         var low = low
         while low < high {
@@ -164,11 +163,11 @@ private struct IntervalTree {
 
             // If all ranges of this subtree end at or before the key, none contains it.
             guard isBefore(key, nodes[middle].endMax, arena) else { return }
-            visit(low, middle, key, arena, nodes, body)
+            visit(low, middle, key, arena, nodes, &matches)
 
             // If this range begins after the key, so do all ranges to its right.
             guard !isBefore(key, nodes[middle].start, arena) else { return }
-            if isBefore(key, nodes[middle].end, arena) { body(middle) }
+            if isBefore(key, nodes[middle].end, arena), let group = nodes[middle].group { matches.append(group) }
             low = middle + 1
         }
     }

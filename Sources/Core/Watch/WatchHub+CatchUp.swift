@@ -11,6 +11,17 @@ final class ScanLane {
     var waiters: [Watcher] = []
     /// True if the last scan came from the disk.
     var wasOnDisk = false
+    /// The number of consecutive scans in which hardly any event had a watcher.
+    private var sparseScans = 0
+
+    /// True if fetching each event's previous value with it would mostly be wasted. The few values that are needed then
+    /// take a second read. One scan proves nothing, because cohorts take turns.
+    var isSparse: Bool { sparseScans >= 2 }
+
+    func noteScan(events: Int, wanted: Int) {
+        let eventsPerWantedMin = 8
+        sparseScans = if wanted * eventsPerWantedMin < events { sparseScans + 1 } else { 0 }
+    }
 }
 
 /// Brings lagging watchers up to date: decides which revisions to read next. Each read serves all queued watchers whose
@@ -103,7 +114,7 @@ extension WatchHub {
         totals.historyScans += 1
 
         let limits = configuration
-        let wantsPrevious = laggingWantsPreviousCount > 0
+        let wantsPrevious = laggingWantsPreviousCount > 0 && !historyLane.isSparse
         let loaded: LoadedScan
         do throws(StoreError) {
             loaded = try source.loadHistory(

@@ -56,9 +56,11 @@ extension WatchHub {
     func match(_ isWanted: (WatcherGroup) -> Bool) {
         matcher.prepare()
         touchedGroups.removeAll(keepingCapacity: true)
+
         for index in batch.events.indices {
-            batch.events[index].withKey { key in
-                matcher.forEachMatch(key) { group in
+            batch.events[index].withKey { matcher.find($0, into: &matches) }
+            for match in matches {
+                match._withUnsafeGuaranteedRef { group in
                     guard isWanted(group) else { return }
                     if group.pending.isEmpty { touchedGroups.append(group) }
                     group.pending.append(index)

@@ -40,6 +40,7 @@ extension WatchHub {
         defer { endDistribution() }
         let found = findRecipients(in: range)
         let missing = missingPrevious(for: found)
+        lane.noteScan(events: batch.events.count, wanted: found.reduce(0) { $0 + $1.indexes.count })
 
         if let excess = firstExcessiveRevision(missing) {
             guard excess > range.lowerBound else { return beginLargeRevision(excess) }

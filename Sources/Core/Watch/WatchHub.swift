@@ -49,6 +49,8 @@ package final class WatchHub {
     private(set) var isTurnScheduled = false
 
     var matcher = RangeMatcher()
+    /// The result of the last lookup. It is kept only for its memory.
+    var matches = RangeMatcher.Matches()
     /// The lagging watchers whose stream had room when they were added.
     var lagging = LaggingQueue()
     var arrivals = Arrivals()

@@ -88,6 +88,7 @@ final class FakeStore: TestStore, WatchSource {
     var identity = WatchIdentity(clusterID: 0xcafe, memberID: 0xbeef, raftTerm: 7)
     var historyError: StoreError?
     private(set) var historyReads = 0
+    private(set) var historyReadsWithPrevious = 0
     /// True if writes keep the previous record in their events.
     var keepsPrevious = true
     private(set) var isPreviousWanted = false
@@ -163,6 +164,7 @@ final class FakeStore: TestStore, WatchSource {
 
         var taken = take(
             after: after, through: currentRevision, maxRevisions: limits.historyRevisionsMax, maxBytes: maxBytes)
+        if wantPrevious { historyReadsWithPrevious += 1 }
         for revision in taken.indices where !wantPrevious || taken[revision].main - 1 < compactRevision {
             var events = taken[revision].events
             for index in events.indices { events[index].previous = nil }

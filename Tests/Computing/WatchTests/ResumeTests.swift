@@ -57,6 +57,30 @@ import Testing
         #expect(stream.readEvents().count == 1)
     }
 
+    @Test("a history is read with its previous values only while the watchers need many of them")
+    func previousValuesOfOtherKeys() throws {
+        let store = FakeStore()
+        for round in 0..<10 {
+            for _ in 0..<19 { store.put("other") }
+            store.put("rare", Bytes(utf8: "\(round)"))
+        }
+        store.shortenTail()
+
+        var configuration = WatchConfiguration()
+        configuration.historyRevisionsMax = 20
+        let test = TestHub(store, configuration)
+        let stream = TestStream(test.hub)
+
+        stream.create("rare", start: 2) { $0.prevKv = true }
+        try test.settle()
+        #expect(stream.readEvents().dropFirst().map(\.previousValue) == (0..<9).map { Bytes(utf8: "\($0)") })
+        #expect(store.historyReadsWithPrevious == 2)
+
+        stream.create("other", start: 2) { $0.prevKv = true }
+        try test.settle()
+        #expect(store.historyReadsWithPrevious == 2 + 9)
+    }
+
     @Test("a watcher catches up while older ones keep arriving") func noStarvation() throws {
         let store = FakeStore()
         for _ in 0..<500 { store.put("other") }
