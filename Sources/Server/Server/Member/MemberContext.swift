@@ -3,6 +3,7 @@ import MartletMemberCore
 import MartletStateMachine
 import NIOCore
 import NIOPosix
+import Synchronization
 
 /// The state that all owners and services of a running member share. Any thread may use it. It is a class, because a
 /// struct of this size would add its copying code to every type that holds it.
@@ -21,6 +22,8 @@ final class MemberContext: Sendable {
     let logQueue: LogQueue
     let failStop: FailStop
     let readers: ReaderPools
+    /// True once the member serves clients. It has then applied all entries from before its start.
+    let isServing = Atomic<Bool>(false)
     /// Asks the process to stop or restart the member.
     let requestRestart: @Sendable (RestartReason) -> Void
 
@@ -44,5 +47,15 @@ final class MemberContext: Sendable {
         alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
         failStop = FailStop(configuration, log: logQueue)
         readers = ReaderPools(store: core.stateMachine.store, failStop: failStop)
+    }
+
+    /// Sets `ProcessIdentity.hasHeldAddress` if the member table has the flags' peer URLs. Before the member serves,
+    /// its table proves nothing, because the rest of the log may move the member elsewhere.
+    func noteRecordedAddress() {
+        guard isServing.load(ordering: .acquiring) else { return }
+
+        let own: ClusterMember? = stateMachine.published.withLock { $0.table[stateMachine.identity.memberID] }
+        guard own?.peerURLs.sorted() == configuration.givenPeerURLs else { return }
+        identity.hasHeldAddress.store(true, ordering: .relaxed)
     }
 }

@@ -31,12 +31,15 @@ final class MemberOwners: Sendable {
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         backups?.prepare(stateMachine, context.inboxes)
+        // A recovering member may take the place of a machine that it was moved to, so it records its address again.
+        if opened.core.replica.isRecovering { context.identity.hasHeldAddress.store(false, ordering: .relaxed) }
 
         let repair = RepairMonitor(context, attempt: opened.repairAttempt)
         let side = PeerSide(context, opened, repair: repair, timers: group.next())
         let peers = try side.makeNetwork(tls: context.flags.peerTLS, group: group, seed: seed)
         threads = OwnerThreads(context, core: opened.core, peers: peers) {
             side.publishMembers(to: peers)
+            context.noteRecordedAddress()
             repair.updateNote()
         }
         repair.updateNote()
@@ -71,6 +74,8 @@ final class MemberOwners: Sendable {
         side.adopt(loop: listeners.loops[0])
         let join: @Sendable () -> Void = { [context, backups, repair, peers] in
             listeners.join(context.configuration, context.stateMachine, context.logger) {
+                context.isServing.store(true, ordering: .releasing)
+                context.noteRecordedAddress()
                 backups?.start(context, peers: peers)
                 repair.noteServing()
                 onServing()

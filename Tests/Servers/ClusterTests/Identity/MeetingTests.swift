@@ -72,9 +72,9 @@ extension ClusterTests {
             try files.moveItem(atPath: first.path("image"), toPath: first.data)
             #expect(try await first.refusal().contains("is an old image"))
 
-            try await first.start("--force-new-cluster")
-            // It asks its callers at once, and the other member dials it again within two seconds.
-            try await Task.sleep(for: .seconds(4))
+            try await first.start("--force-new-cluster", "--log-level", "debug")
+            // It dials back whenever the other member calls. A second meeting proves that it has survived the first.
+            try await eventually("the two have met twice") { first.log.ranges(of: "met another process").count >= 2 }
             #expect(try await first.lines("get k") == ["k", "old"])
             for host in [first, second] { host.remove() }
         }

@@ -173,7 +173,9 @@ extension ClusterTests {
             try await write("before", at: a)
             try await a.lines("member update \(id) --peer-urls=\(target.peerURL)")
             if isRunning {
+                try await eventually("the member accepts the change") { c.log.contains("changed while it ran") }
                 try await write("after", at: c)
+                #expect(try await a.run("member list").output.contains(", c, \(target.peerURL),"))
                 expectQuiet([c])
             }
 

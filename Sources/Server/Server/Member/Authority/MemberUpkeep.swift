@@ -12,7 +12,7 @@ import Synchronization
 /// The periodic tasks of a running member. In a cluster with its own CA:
 /// - A learner asks for its promotion.
 /// - A voter fetches the CA's key, and removes the member that it replaces.
-/// - Every member records its new address after a move, and saves its peers' URLs.
+/// - Every member records the address at which its process has started, once, and saves its peers' URLs.
 /// - A store-only member follows the servers' settings.
 ///
 /// With etcd's flags, a member only warns if its address has changed. Owner: a task of its own.
@@ -29,6 +29,7 @@ struct MemberUpkeep: Sendable {
     private let configuration: ServerConfiguration
     private let stateMachine: StateMachine
     private let raft: RaftStatus
+    private let identity: ProcessIdentity
     private let side: PeerSide
     private let peers: PeerNetwork
     private let logger: Logger
@@ -46,6 +47,7 @@ struct MemberUpkeep: Sendable {
         configuration = context.configuration
         stateMachine = context.stateMachine
         raft = context.status.raft
+        identity = context.identity
         logger = context.logger
         requestRestart = context.requestRestart
         self.side = side
@@ -225,6 +227,9 @@ struct MemberUpkeep: Sendable {
     }
 
     private mutating func move(_ own: ClusterMember, _ table: MemberTable) async {
+        guard !identity.hasHeldAddress.load(ordering: .relaxed) else {
+            return warnOfAddress(own, reason: "they were changed while it ran; its next start records its flags' URLs")
+        }
         guard .now() >= nextMove else { return }
         // One of two voters cannot vouch for the other's recovery while a membership change is pending.
         guard !raft.isRecovering.load(ordering: .acquiring) else { return }

@@ -11,9 +11,12 @@ import MartletTransport
 import NIOCore
 import Synchronization
 
-/// The `IdentityTurn` of a process. It outlives the restarts of the member.
+/// What a process knows about its own identity. It outlives the restarts of the member.
 final class ProcessIdentity: Sendable {
     let turn = Mutex(IdentityTurn())
+    /// True once the cluster has recorded the peer URLs of this process' flags. If it records others later, an operator
+    /// has run `member update` in preparation for a move.
+    let hasHeldAddress = Atomic<Bool>(false)
 }
 
 /// Runs `IdentityTurn` for one run of the member: passes it the events of the peer network, and executes its actions.
@@ -205,6 +208,7 @@ final class IdentityMonitor: Sendable {
         case .dial(let dial):
             let response = await questions.meet(
                 at: dial.url, as: introduction, expected: dial.expected, isAnonymous: dial.isFormer)
+            if response != nil { context.logger.debug("met another process", metadata: ["url": "\(dial.url)"]) }
             return .dialled(dial, response)
         case .call(let call): return .called(call, await response(of: call.peer))
         case .survey(let survey): return .surveyed(await questions.complete(survey, timeout: PeerQuestions.joinTimeout))
