@@ -172,7 +172,9 @@ import Testing
         try world.run()
         old.driver?.deliver(.abdicate)
         try world.wait(ticksMax: 5, "another leader") { world.leader !== old && world.leader != nil }
-        #expect(world.outcome(id, at: world.leader!) != nil || world.leader!.core!.replica.commit >= LogIndex(3))
+        let successor = try #require(world.leader)
+        #expect(world.outcome(id, at: successor) != nil)
+        #expect(successor.store?.currentRevision == 3)
 
         old.driver?.isLogStalled = false
         try world.settle()

@@ -76,9 +76,9 @@ extension ServerTests {
                 _ = try await client.defragment()
                 await client.close()
                 _ = await server.terminate()
-                // On a busy machine the stop may give up the rewrite, and then says so.
+                // On a busy machine the stop may give up the rewrite, and then says so. The soak requires it.
                 let gaveUp = ["takes more than", "stopped without closing"].contains { server.logText.contains($0) }
-                #expect(inode() != rewritten || gaveUp)
+                if Soak.isOn || !gaveUp { #expect(inode() != rewritten) }
                 try await server.start()
             }
         }
