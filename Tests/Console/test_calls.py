@@ -10,7 +10,7 @@ from members import PROGRAMS, ROOT, Case, martletctl
 from waiting import PATIENCE_SECONDS
 
 # The machine of the test may cause these.
-OF_MACHINE = "slow-disk,disk-space,disk-stalled"
+OF_MACHINE = "slow-disk,disk-space,disk-stalled,repeated-stalls"
 
 
 class Receiver(http.server.ThreadingHTTPServer):

@@ -2,6 +2,7 @@ import Glibc
 import MartletClient
 import MartletDiagnosis
 import MartletEtcdAPI
+import MartletMemberCore
 import MartletPrimitives
 
 /// The report of a member without a console, from etcd's API and metrics.
@@ -20,6 +21,10 @@ extension MemberReport {
         store.fileInUseBytes = Int(max(0, status.dbSizeInUse))
         store.usedBytes = store.fileBytes
         store.quotaBytes = Int(max(0, status.dbSizeQuota))
+
+        let stalls: [Stall] = Stall.among(status.errors)
+        disk.hasUntimedStall = stalls.contains(where: \.isOfDisk)
+        isCommitStalled = stalls.contains(.commits) && status.leader == status.header.memberID
 
         // Every member lists the alarms of all members, as `memberID:N alarm:NAME `.
         for words in status.errors.map({ $0.split(separator: " ") }) {

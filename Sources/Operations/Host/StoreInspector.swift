@@ -75,6 +75,17 @@ package enum StoreInspector {
         }
     }
 
+    /// Returns those of the peer URLs whose members report that a disk stalls.
+    package static func stalledMembers(among peerURLs: Set<String>) async -> [String] {
+        var stalled: [String] = []
+        for url in peerURLs.sorted() {
+            guard let endpoint = MemberURL.client(ofPeer: url) else { continue }
+            let status = try? await StoreConnector.withClient([endpoint], seconds: 2) { try await $0.status() }
+            if Stall.among(status?.errors ?? []).contains(where: \.isOfDisk) { stalled.append(url) }
+        }
+        return stalled
+    }
+
     /// Returns whether another host responds as this member at the address that the cluster records for it.
     static func isCopy(_ store: StoreFacts) async -> Bool {
         guard store.isEnrolled, let own = store.own, !store.others.isEmpty,

@@ -149,6 +149,9 @@ package struct HostCommand {
         try lock()
         var host = try await HostInspector.facts(readsStoppedStore: true)
         host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
+        // The leader would refuse a removal that counts on a stalled member, but only after k3s has been stopped.
+        let stalled: [String] = await StoreInspector.stalledMembers(among: host.responding)
+        host.responding.subtract(stalled)
         try await execute(try HostPlan.leave(to: datastore, on: host), on: host)
     }
 

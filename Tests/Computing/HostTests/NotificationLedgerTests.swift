@@ -52,6 +52,26 @@ import Testing
         #expect(timer.ledger.outbox.count == 2)
     }
 
+    @Test("repeated stalls cause one message even if each run meets one, and a stall that lasts causes another")
+    func repeatedStalls() {
+        var timer = Timer()
+        let repeated = Self.finding("It has stalled twice.", rule: .repeatedStalls)
+        var stall = Self.finding("It does not respond.", rule: .diskStalled, .critical)
+
+        stall.ageSeconds = 9
+        var messages: [String] = []
+        for _ in 0..<10 { messages += timer.run(stall, repeated) }
+        for _ in 0..<10 { messages += timer.run(repeated) }
+        #expect(messages == ["WARNING: " + repeated.problem])
+
+        messages = []
+        for age in [9.0, 129, 249] {
+            stall.ageSeconds = age
+            messages += timer.run(stall, repeated)
+        }
+        #expect(messages == ["CRITICAL: " + stall.problem])
+    }
+
     @Test("a restart, a slow card, elections and notes cause no message, and nothing for the disk")
     func quiet() {
         var timer = Timer()

@@ -16,7 +16,7 @@ import Testing
                 now += 1_000_000_000
                 if hasResponded { watch.hear(MemberID(2), now: now) }
                 watch.tick(
-                    commit: LogIndex(commit), durable: LogIndex(durable), isLeader: leads, nanoseconds: 1_000_000_000)
+                    commit: LogIndex(commit), last: LogIndex(durable), isLeader: leads, nanoseconds: 1_000_000_000)
             }
             return watch.isStalled(at: MemberID(1), voters: (1...3).map { MemberID($0) }, now: now)
         }

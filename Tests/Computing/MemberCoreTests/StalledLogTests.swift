@@ -130,13 +130,9 @@ import Testing
         try endStall()
     }
 
-    @Test func theStallShowsAfterFiveSecondsAndClientsWaitAfterNinety() throws {
+    @Test func clientsWaitAfterNinetySeconds() throws {
         try write(at: stalled)
-        try world.tick(49)
-        #expect(!driver.raft.isLogStalled)
-
-        try world.tick()
-        #expect(driver.raft.isLogStalled)
+        try world.tick(50)
         #expect(driver.raft.unsyncedEntries == 1)
 
         try world.tick(849)
@@ -146,7 +142,24 @@ import Testing
         #expect(try write(at: stalled) == 0)
 
         try endStall()
-        #expect(!driver.raft.isLogStalled)
+        #expect(driver.raft.unsyncedEntries == 0)
+    }
+
+    @Test func theLeaderNoticesThatNothingCommitsEvenIfItsOwnDiskStalls() throws {
+        try write(at: leader)
+        try world.tick(60)
+        #expect(leader.driver?.raft.isCommitStalled == false)
+
+        leader.driver?.isLogStalled = true
+        #expect(try write(at: leader) == 0)
+        try world.tick(60)
+        #expect(leader.driver?.raft.isCommitStalled == true)
+        #expect(leader.driver?.raft.isReplicationStalled == false)
+
+        leader.driver?.isLogStalled = false
+        try endStall()
+        try world.tick()
+        #expect(leader.driver?.raft.isCommitStalled == false)
     }
 
     @Test func aMemberWithAnEmptyLogWaits() throws {

@@ -1,11 +1,14 @@
 // Preloaded by tests, this library delays syncs and writes. The file that MARTLET_TEST_SLOW_DISK names has both delays
-// in microseconds. The library sleeps in short steps, so that a shorter delay has an effect at once.
+// in microseconds, and then a text. If that is not empty, only files whose paths contain it are slow. The library
+// sleeps in short steps, so that a shorter delay has an effect at once.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/types.h>
 #include <sys/uio.h>
@@ -23,10 +26,19 @@ __attribute__((constructor)) static void start(void) {
     close(file);
 }
 
-static void wait_for(int which) {
+static int is_slow(int file) {
+    const char *part = (const char *)(times + 2);
+    if (!*part) return 1;
+
+    char link[32], path[1024] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, part);
+}
+
+static void wait_for(int which, int file) {
     uint64_t waited = 0;
     int saved = errno;
-    while (times && waited < times[which]) {
+    while (times && waited < times[which] && is_slow(file)) {
         uint64_t left = times[which] - waited, piece = left < 10000 ? left : 10000;
         struct timespec pause = {0, (long)piece * 1000};
         nanosleep(&pause, 0);
@@ -35,11 +47,14 @@ static void wait_for(int which) {
     errno = saved;
 }
 
+// The calls' parameters hide this. It stands in for the descriptor that `msync` lacks.
+static const int file = -1;
+
 #define BEFORE(which, type, name, parameters, arguments) \
     type name parameters { \
         static type (*next) parameters; \
         if (!next) next = (type (*) parameters)dlsym(RTLD_NEXT, #name); \
-        wait_for(which); \
+        wait_for(which, file); \
         return next arguments; \
     }
 

@@ -16,6 +16,13 @@ groups:
       severity: critical
     annotations:
       summary: "{{ $labels.instance }} has no leader: writes and linearizable reads fail"
+  - alert: MartletCommitsStalled
+    expr: martlet_commits_stalled{job="martlet"} == 1
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      summary: "writes at {{ $labels.instance }} reach no majority: look for stalled disks and a wrong MTU"
   - alert: MartletManyLeaderChanges
     expr: increase(etcd_server_leader_changes_seen_total{job="martlet"}[15m]) > 4
     labels:
@@ -45,11 +52,11 @@ groups:
 - name: martlet-disk
   rules:
   - alert: MartletDiskStalled
-    expr: martlet_log_stalled{job="martlet"} == 1
+    expr: martlet_log_stalled{job="martlet"} + martlet_store_stalled{job="martlet"} > 0
     labels:
       severity: warning
     annotations:
-      summary: "the disk of {{ $labels.instance }} does not respond: only the other members store new writes"
+      summary: "the disk of {{ $labels.instance }} does not respond: do not count on this member for a majority"
   - alert: MartletSlowSync
     expr: histogram_quantile(0.99, sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="martlet"}[5m]))) > 0.1
     for: 10m

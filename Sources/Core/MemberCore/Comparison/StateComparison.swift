@@ -41,7 +41,7 @@ package struct StateComparison {
     package mutating func hear(
         _ bytes: Bytes, from member: MemberID, at own: StateMachine, isLeader: Bool, now: UInt64
     ) -> Findings {
-        guard case .running(let theirs) = ProbeReport(decoding: bytes) else { return Findings() }
+        guard case .running(let theirs, _) = ProbeReport(decoding: bytes) else { return Findings() }
         return hear(theirs, from: member, at: own, isLeader: isLeader, now: now)
     }
 

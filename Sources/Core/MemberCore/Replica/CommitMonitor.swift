@@ -2,9 +2,9 @@ package import MartletPrimitives
 
 /// Notices that a leader's entries reach no majority, although a majority responds to the leader.
 ///
-/// Raft considers such a leader healthy and confirms its reads, because heartbeats suffice for both. The usual cause is
-/// a link that drops large packets. Leadership may come and go on such a link, so the waiting time of all terms is
-/// added up until an entry is committed. Owner: `ReplicaTurn`.
+/// Raft considers such a leader healthy and confirms its reads, because heartbeats suffice for both. The usual causes
+/// are stalled disks, and a link that drops large packets. Leadership may come and go on such a link, so the waiting
+/// time of all terms is added up until an entry is committed. Owner: `ReplicaTurn`.
 package struct CommitMonitor {
     /// The shortest time in which a client's request can time out.
     package static let patienceNanoseconds: UInt64 = 5_000_000_000
@@ -14,7 +14,7 @@ package struct CommitMonitor {
     private static let silenceNanosecondsMax: UInt64 = 10_000_000_000
 
     private var commit = LogIndex.zero
-    /// How long this member has led with an entry after `commit` on its own disk.
+    /// How long this member has led with a watched entry after `commit`.
     private var waitedNanoseconds: UInt64 = 0
     /// The time of each member's last message during the wait.
     private var heard: [MemberID: UInt64] = [:]
@@ -27,13 +27,13 @@ package struct CommitMonitor {
     package mutating func hear(_ member: MemberID, now: UInt64) { if isListening { heard[member] = now } }
 
     /// - Parameters:
-    ///   - durable: the last entry on this member's disk.
+    ///   - last: the last entry to watch.
     ///   - nanoseconds: the length of a tick.
-    package mutating func tick(commit: LogIndex, durable: LogIndex, isLeader: Bool, nanoseconds: UInt64) {
+    package mutating func tick(commit: LogIndex, last: LogIndex, isLeader: Bool, nanoseconds: UInt64) {
         if commit != self.commit {
             self = CommitMonitor()
             self.commit = commit
-        } else if isLeader, durable > commit {
+        } else if isLeader, last > commit {
             waitedNanoseconds += nanoseconds
         }
     }

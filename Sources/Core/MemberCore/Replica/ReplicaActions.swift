@@ -48,17 +48,15 @@ package struct RaftView: Equatable, Sendable {
     package var isEmpty = false
     /// True if the leader's entries reach no majority, although a majority responds; see `CommitMonitor`.
     package var isCommitStalled = false
+    /// The same for the entries on the leader's own disk. The fault then lies with the others or the links.
+    package var isReplicationStalled = false
+    /// The time for which the state machine has hung at one entry; 0 unless `ApplyMonitor` counts that as a hang.
+    package var applyStallNanoseconds: UInt64 = 0
     /// The number of committed entries that this member has received, and its disk has not synced.
     package var unsyncedEntries = 0
-    /// True if there are such entries, and the log's disk has not responded for seconds. Clients may not notice it.
-    package var isLogStalled = false
     /// See `Replica.isAcceptingLoss` and `Replica.longerMember`.
     package var isAcceptingLoss = false
     package var longerMember = MemberID.none
-
-    /// The error that `Status` and `/health` report for `isLogStalled`. `martletctl endpoint health` looks for it among
-    /// the errors of `Status`, which has no other field for it, so the text must not change.
-    package static let logStallError = "the disk of the log does not respond"
 
     package init() {}
 }
@@ -81,8 +79,6 @@ package enum ReplicaNote: Sendable {
     case abdicatesUnapplied(to: MemberID, nanoseconds: UInt64)
     /// The entries after this one reach no majority, although heartbeats do.
     case commitStalled(after: LogIndex)
-    /// The other members have committed entries after this one, but this member's disk does not take them.
-    case logStalled(after: LogIndex)
     /// Another member sent an implausible or contradictory message.
     case refusedMessage(RaftError)
     /// The leader's log and this member's cannot both be right. `ReplicaActions.end` soon stops this member.

@@ -80,6 +80,7 @@ extension ReplicaTurn {
         applyMonitor.tick(
             applied: applied, handedOut: replica.handedOut, commit: replica.commit,
             nanoseconds: options.tickNanoseconds)
+        published.applyStallNanoseconds = if applyMonitor.hangs { applyMonitor.stalledNanoseconds } else { 0 }
     }
 
     /// Gives leadership to a member that applies entries. When all members hang, the leader stays.

@@ -5,8 +5,6 @@ import MartletStateMachine
 
 /// The replica's part in applying entries ahead of its own log. Raft+Ahead.swift has the rule.
 extension ReplicaTurn {
-    /// A disk counts as stalled when one operation has taken this long.
-    private static let stallNanoseconds: UInt64 = 5_000_000_000
     /// After this time the clients wait. Otherwise the controllers of a host whose disk has died would keep their
     /// locks for hours, because an idle cluster takes that long to reach `ReplicaOptions.unsyncedBytesMax`.
     private static let aheadNanosecondsMax: UInt64 = 90_000_000_000
@@ -20,14 +18,10 @@ extension ReplicaTurn {
     }
 
     /// Tells the store how far it may commit, before the state machine gets the entries of this turn.
-    mutating func publishDurability(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
+    mutating func publishDurability() {
         let storable = replica.raft.storableIndex
         stateMachine.store.limitPersistence(through: storable)
         published.unsyncedEntries = Int(replica.commit.rawValue - storable.rawValue)
-
-        let isStalled = published.unsyncedEntries > 0 && view.isLogBusy(for: Self.stallNanoseconds, now: now)
-        if isStalled, !published.isLogStalled { actions.notes.append(.logStalled(after: storable)) }
-        published.isLogStalled = isStalled
     }
 }
 

@@ -46,7 +46,9 @@ package struct ReplicaTurn {
     var applyMonitor = ApplyMonitor()
     /// The earliest time at which a store-only leader tries to hand over again, and the pause before it.
     var nextHandOver: (time: UInt64, pauseElections: UInt64) = (0, 0)
+    /// The first monitor watches all entries of a leader, and the second only those on its own disk.
     private var commitMonitor = CommitMonitor()
+    private var replicationMonitor = CommitMonitor()
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
     /// The reason and the time for this member's exit; nil unless it must exit.
@@ -115,6 +117,7 @@ package struct ReplicaTurn {
             if case .connected = event { appendedPair = nil }
             if commitMonitor.isListening, case .received(let message) = event {
                 commitMonitor.hear(message.from, now: now)
+                replicationMonitor.hear(message.from, now: now)
             }
             replica.handle(event)
         }
@@ -126,7 +129,7 @@ package struct ReplicaTurn {
         replica.collect(into: &actions)
         if let reason = replica.contradiction { scheduleExit(reason, now: now, into: &actions) }
         followLeadership(now: now)
-        publishDurability(now: now, view, into: &actions)
+        publishDurability()
         publish(now: now, into: &actions)
     }
 
@@ -151,15 +154,20 @@ package struct ReplicaTurn {
     }
 
     private mutating func watchCommits(now: UInt64, into actions: inout ReplicaActions) {
-        commitMonitor.tick(
-            commit: replica.commit, durable: replica.raft.durableIndex, isLeader: replica.isLeader,
-            nanoseconds: options.tickNanoseconds)
+        let commit = replica.commit
+        let tick = options.tickNanoseconds
+        commitMonitor.tick(commit: commit, last: replica.lastIndex, isLeader: replica.isLeader, nanoseconds: tick)
+        replicationMonitor.tick(
+            commit: commit, last: replica.raft.durableIndex, isLeader: replica.isLeader, nanoseconds: tick)
 
-        let isStalled =
-            commitMonitor.isListening
-            && commitMonitor.isStalled(at: replica.id, voters: replica.configuration.voters, now: now)
-        if isStalled, !published.isCommitStalled { actions.notes.append(.commitStalled(after: replica.commit)) }
-        published.isCommitStalled = isStalled
+        let isReplicationStalled = findsStall(replicationMonitor, now: now)
+        if isReplicationStalled, !published.isReplicationStalled { actions.notes.append(.commitStalled(after: commit)) }
+        published.isReplicationStalled = isReplicationStalled
+        published.isCommitStalled = replica.hasPeers && findsStall(commitMonitor, now: now)
+    }
+
+    private func findsStall(_ monitor: CommitMonitor, now: UInt64) -> Bool {
+        monitor.isListening && monitor.isStalled(at: replica.id, voters: replica.configuration.voters, now: now)
     }
 
     /// Tells the replica which members have started, which are store-only, and whether a pair of voters is settled.

@@ -163,6 +163,16 @@ extension MembershipChecks.Situation {
         }
     }
 
+    /// Counts members as down because their disks stall. The leader can be one of them. Call it after `noteConnection`.
+    package mutating func noteStalled(_ members: [MemberID]) {
+        stalled = active.intersection(members)
+        noteAbsent(members)
+        guard isStrict, members.contains(leader) else { return }
+
+        active.remove(leader)
+        connected.remove(leader)
+    }
+
     /// True if a connected voter has acknowledged nothing in this term. A new leader does not know yet who recovers.
     fileprivate var hasUnheardVoter: Bool {
         table.voters.contains { connected.contains($0) && (match[$0] ?? .zero) == .zero }

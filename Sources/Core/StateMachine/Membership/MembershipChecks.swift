@@ -15,6 +15,8 @@ package enum MembershipChecks {
         package var connected: Set<MemberID> = []
         /// Members that are connected now, including this leader.
         package var active: Set<MemberID> = []
+        /// Members that run, but count as neither connected nor active, because their disks stall.
+        package var stalled: Set<MemberID> = []
         /// The last log index that each member is known to have. For the leader, this is its own last index.
         package var match: [MemberID: LogIndex] = [:]
         package var leader: MemberID
@@ -60,6 +62,12 @@ package enum MembershipChecks {
             if situation.active.contains(id) {
                 let connected = voters.count { situation.connected.contains($0.id) }
                 if connected - 1 < quorum(of: voters.count - 1) { throw .unhealthy }
+            }
+
+            // Unlike a member that is down, a stalled one can help to commit its own removal once its disk responds.
+            if situation.stalled.contains(id) {
+                let connected = others.count { situation.connected.contains($0.id) }
+                if connected < quorum(of: others.count) { throw .unhealthy }
             }
         }
 

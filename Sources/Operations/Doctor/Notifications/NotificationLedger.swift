@@ -97,7 +97,9 @@ struct NotificationLedger: Report, Equatable {
             if let worst = present.first {
                 entry.lastSeen = now
                 let isCritical = worst.severity == .critical
-                let hasLasted = entry.announced.isEmpty && now - entry.firstSeen >= patience
+                // Successive runs can meet different short stalls, which the rule `repeated-stalls` reports once.
+                let isBrief = (worst.ageSeconds ?? .infinity) < patience
+                let hasLasted = entry.announced.isEmpty && now - entry.firstSeen >= patience && !isBrief
                 let hasWorsened = !entry.announced.isEmpty && isCritical && !entry.isCritical
                 if hasLasted || hasWorsened {
                     entry.announced = Self.sanitized(worst.problem)

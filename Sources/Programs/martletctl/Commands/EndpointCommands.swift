@@ -62,7 +62,7 @@ extension GlobalOptions {
                 group.addTask {
                     let error = await client.quorumError()
                     guard error.isEmpty else { return (endpoint, error) }
-                    return (endpoint, await client.stallError())
+                    return (endpoint, await client.stalls().first(where: \.isOfDisk)?.text ?? "")
                 }
             }
 
@@ -93,12 +93,8 @@ extension EtcdClient {
         return ""
     }
 
-    /// Returns an error's text if the endpoint's disk stalls, which a read does not show; else an empty string. An
-    /// endpoint that refuses to tell its status counts as healthy.
-    fileprivate func stallError() async -> String {
-        let errors = (try? await status())?.errors ?? []
-        return errors.first { $0 == RaftView.logStallError } ?? ""
-    }
+    /// Returns the endpoint's stalls, which a read does not show. An endpoint that refuses to tell its status has none.
+    fileprivate func stalls() async -> [Stall] { Stall.among((try? await status())?.errors ?? []) }
 }
 
 struct EndpointHealthCommand: AsyncParsableCommand {
@@ -131,12 +127,12 @@ struct EndpointHealthCommand: AsyncParsableCommand {
         if results.contains(where: { !$0.error.isEmpty }) { throw CommandError.failure("unhealthy cluster") }
     }
 
-    /// Checks the quorum, then the disk, then the alarms.
+    /// Checks the quorum, then the stalls, then the alarms.
     private static func check(_ client: EtcdClient) async -> (took: GoDuration, error: String) {
         let start = NIODeadline.now()
         var problem = await client.quorumError()
         let took = GoDuration(nanoseconds: (NIODeadline.now() - start).nanoseconds)
-        if problem.isEmpty { problem = await client.stallError() }
+        if problem.isEmpty { problem = await client.stalls().first?.text ?? "" }
         if !problem.isEmpty { return (took, problem) }
 
         do throws(ClientError) {

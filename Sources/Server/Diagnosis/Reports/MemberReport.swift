@@ -143,8 +143,13 @@ package struct StoreReport: Report {
 package struct DiskReport: Report {
     package var freeBytes: Int?
     package var isFull = false
-    /// The age of the log's pending disk operation, or of a stalled commit of the store.
+    /// The age of the log's pending disk operation, or of a stalled operation of the store.
     package var busySeconds = 0.0
+    /// True if a member without a console names a stall in its status, which tells no age. It is not printed.
+    package var hasUntimedStall = false
+    /// The number of long stalls that have ended, and the length of the longest. See `StallHistory`.
+    package var recentStalls = 0
+    package var longestStallSeconds = 0.0
     package var recentSyncs = 0
     package var syncP99Seconds: Double?
     package var recentCommits = 0
@@ -162,6 +167,8 @@ package struct DiskReport: Report {
         field("freeBytes", &freeBytes)
         field("isFull", &isFull)
         field("busySeconds", &busySeconds)
+        field("recentStalls", &recentStalls)
+        field("longestStallSeconds", &longestStallSeconds)
         field("recentSyncs", &recentSyncs)
         field("syncP99Seconds", &syncP99Seconds)
         field("recentCommits", &recentCommits)

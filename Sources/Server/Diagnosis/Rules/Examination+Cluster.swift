@@ -5,8 +5,8 @@ extension Examination {
     /// Reports a lost quorum, a missing leader, members that do not respond, and a cluster of only two voters.
     mutating func checkQuorum() {
         let voters = cluster.members.count { !$0.isLearner }
-        let responding = cluster.members.count { !$0.isLearner && $0.responds && $0.report?.isRecovering != true }
-        let needed = voters / 2 + 1
+        let responding = workingVoters
+        let needed = quorum
 
         let silent = silentMembers
         let problem =
@@ -22,6 +22,7 @@ extension Examination {
         let refusal = links.first(where: \.isRefusal).map(advice)
 
         guard responding >= needed else {
+            if responding + stalledVoters.count >= needed { return addQuorumLostToStalls() }
             // If all members respond, some are recovering, and `checkRecovery` has reported that.
             if silent.isEmpty { return }
 

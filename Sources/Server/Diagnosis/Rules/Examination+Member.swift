@@ -28,6 +28,8 @@ extension Examination {
 
     mutating func checkDiskSpeed(_ member: ObservedMember, _ report: MemberReport) {
         let disk = report.disk
+        guard !disk.isStalled else { return }
+
         var remedy =
             "Give the write-ahead log a disk of its own with --wal-dir, or give the running member priority on the "
             + "disk:"
@@ -46,14 +48,7 @@ extension Examination {
                 + "and etcd's limit is \(Wording.duration(limit))."
         }
 
-        if disk.busySeconds > Limits.stallSeconds {
-            add(
-                .critical, .diskStalled,
-                "The disk of \(member.title) has not responded for \(Wording.duration(disk.busySeconds)).",
-                why: "Do not count on this member for a majority, even if it still serves.",
-                remedy: "Until it responds, add no member and remove no other. Look for disk errors on its host:",
-                command: "journalctl -k -n 100")
-        } else if disk.isSlow {
+        if disk.isSlow {
             add(
                 member.isStoreOnly ? .note : .warning, .slowDisk,
                 slow("syncs", disk.syncP99Seconds, Limits.syncSeconds),
@@ -186,7 +181,6 @@ extension MemberReport {
 
 extension DiskReport {
     fileprivate var isSlow: Bool {
-        busySeconds > Limits.stallSeconds
-            || (recentSyncs >= DiskReport.operationsMin && (syncP99Seconds ?? 0) > Limits.syncSeconds)
+        isStalled || (recentSyncs >= DiskReport.operationsMin && (syncP99Seconds ?? 0) > Limits.syncSeconds)
     }
 }

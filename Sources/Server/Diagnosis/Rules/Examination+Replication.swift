@@ -6,7 +6,7 @@ extension Examination {
 
         // A stalled disk and a recovery have the same effect, and rules of their own.
         let reports = cluster.members.compactMap(\.report)
-        if reports.contains(where: { $0.disk.busySeconds >= Limits.stallSeconds || $0.isRecovering }) { return }
+        if reports.contains(where: { $0.disk.isStalled || $0.isRecovering }) { return }
 
         add(
             .critical, .entriesStall, "The entries of \(leader.title) reach no majority, although its heartbeats do.",

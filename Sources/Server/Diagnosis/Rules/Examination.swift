@@ -36,11 +36,14 @@ package struct Examination {
 
     @inline(never)
     package mutating func add(
-        _ severity: Finding.Severity, _ rule: Rule, _ problem: String, why: String, remedy: String, command: String
+        _ severity: Finding.Severity, _ rule: Rule, _ problem: String, why: String, remedy: String, command: String,
+        ageSeconds: Double? = nil
     ) {
         let command: String = subject?.isContainer == true ? Self.inContainer(command) : command
-        found.append(
-            Finding(severity, rule, problem, why: why, remedy: remedy, command: command, member: subject?.title ?? ""))
+        var finding = Finding(
+            severity, rule, problem, why: why, remedy: remedy, command: command, member: subject?.title ?? "")
+        finding.ageSeconds = ageSeconds
+        found.append(finding)
     }
 
     /// Applies rules whose findings are about one member.
@@ -96,6 +99,7 @@ package struct Examination {
             guard let report = member.report else { continue }
             about(member) {
                 $0.checkDiskSpace(member, report.disk)
+                $0.checkStalls(member, report.disk)
                 $0.checkDiskSpeed(member, report)
             }
         }

@@ -18,6 +18,8 @@ package struct Finding: Report {
     package var command = ""
     /// The title of the member that it is about; empty for the whole cluster, a client or this host.
     package var member = ""
+    /// The time for which the problem has lasted without a break; nil if it is unknown. It is not printed.
+    package var ageSeconds: Double?
 
     package init() {}
 

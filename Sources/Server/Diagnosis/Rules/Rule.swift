@@ -26,6 +26,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case heavyWrites = "heavy-writes"
     case diskSpace = "disk-space"
     case diskStalled = "disk-stalled"
+    case repeatedStalls = "repeated-stalls"
     case slowDisk = "slow-disk"
     case codeNotLocked = "code-not-locked"
     case noCompaction = "no-compaction"
@@ -113,7 +114,7 @@ package enum Rule: String, CaseIterable, Sendable {
             "A leader has committed nothing for 5 s although a majority responds to it, as with [a wrong "
                 + "MTU](../operating/sizing.md#a-wrong-mtu)."
         case .unreachable: "No endpoint responds, or this host has no store."
-        case .quorumLost: "No majority of the voting members responds."
+        case .quorumLost: "No majority of the voting members responds and has a working disk."
         case .noLeader: "The cluster has no leader."
         case .quorumAtRisk: "One more failure would stop writes, as in every cluster of two voters."
         case .memberDown: "A member does not respond."
@@ -143,7 +144,12 @@ package enum Rule: String, CaseIterable, Sendable {
             "For over an hour, one object has cost 10 GB of disk writes a day, or one resource 10 GB plus 0.1 GB for "
                 + "each of its objects. It names [the cause](../operating/full-store.md#a-client-loops-or-leaks)."
         case .diskSpace: "Less than 500 MB are free."
-        case .diskStalled: "A disk operation of the log has taken 5 s, or a commit of the store a minute."
+        case .diskStalled:
+            "A disk operation of the log has taken 5 s, a read that writes wait for 10 s, or a commit of the store a "
+                + "minute."
+        case .repeatedStalls:
+            "A member's disk has stalled for 7 s or more at least twice. The finding ends after a day without such a "
+                + "stall, or when the member restarts."
         case .slowDisk:
             "In the last five minutes, more than one sync in a hundred took over 10 ms. The same for commits of "
                 + "the store and 25 ms is only a note. These are etcd's limits."

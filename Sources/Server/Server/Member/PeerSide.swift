@@ -24,6 +24,7 @@ final class PeerSide: PeerDelegate {
     private let configuration: ServerConfiguration
     private let stateMachine: StateMachine
     private let backend: any Backend
+    private let status: MemberStatus
     private let raft: RaftStatus
     private let backups: BackupMetrics
     /// This process's nonce. A leader proves that it is genuine by echoing the nonce.
@@ -50,6 +51,7 @@ final class PeerSide: PeerDelegate {
         configuration = context.configuration
         stateMachine = context.stateMachine
         inboxes = context.inboxes
+        status = context.status
         raft = context.status.raft
         logger = context.logger
         requestRestart = context.requestRestart
@@ -274,11 +276,14 @@ final class PeerSide: PeerDelegate {
 
     // MARK: Probes
 
-    func probeBytes(for member: MemberID) -> Bytes { ProbeReport.running(consistency.ownHashes).encoded }
+    func probeBytes(for member: MemberID) -> Bytes {
+        ProbeReport.running(consistency.ownHashes, stalls: status.ownStalls()).encoded
+    }
 
     func probed(by member: MemberID, bytes: Bytes) {
         switch ProbeReport(decoding: bytes) {
-        case .running(let hashes):
+        case .running(let hashes, let stalls):
+            raft.peerStalls.withLock { $0[member] = stalls }
             raft.peerRepairs.withLock { $0[member] = nil }
             consistency.compare(with: member, hashes)
             inboxes.replica.push(.peerApplied(member, through: hashes.appliedIndex), wakesOwner: false)

@@ -15,6 +15,7 @@ final class MaintenanceService {
     private let requests: LoopRequests
     private let headers: ResponseHeaders
     private let store: Store
+    private let memberStatus: MemberStatus
     private let raft: RaftStatus
     private let applied: AppliedStatus
     private let disks: DiskStatus
@@ -26,16 +27,16 @@ final class MaintenanceService {
 
     /// - Parameter quotaBytes: `--quota-backend-bytes`; negative without a quota.
     init(
-        requests: LoopRequests, headers: ResponseHeaders, store: Store, raft: RaftStatus, applied: AppliedStatus,
-        disks: DiskStatus, alarms: ActiveAlarms, version: ClusterVersion, inboxes: Inboxes, metrics: ServerMetrics,
-        quotaBytes: Int64
+        requests: LoopRequests, headers: ResponseHeaders, store: Store, status: MemberStatus, alarms: ActiveAlarms,
+        version: ClusterVersion, inboxes: Inboxes, metrics: ServerMetrics, quotaBytes: Int64
     ) {
         self.requests = requests
         self.headers = headers
         self.store = store
-        self.raft = raft
-        self.applied = applied
-        self.disks = disks
+        memberStatus = status
+        raft = status.raft
+        applied = status.applied
+        disks = status.disks
         self.alarms = alarms
         self.version = version
         self.inboxes = inboxes
@@ -46,8 +47,7 @@ final class MaintenanceService {
     func status(_ call: RPCCall) {
         let leader = raft.leader.load(ordering: .relaxed)
         var errors = leader == 0 ? ["etcdserver: no leader"] : []
-        if raft.isCommitStalled.load(ordering: .relaxed) { errors.append(RaftStatus.commitStallText) }
-        if raft.isLogStalled.load(ordering: .relaxed) { errors.append(RaftView.logStallError) }
+        errors += memberStatus.stalls().map(\.text)
         if disks.isLogFull.load(ordering: .relaxed) { errors.append("the disk of the log is full") }
         if disks.isStoreFull.load(ordering: .relaxed) { errors.append("the disk of the store is full") }
         errors += alarms.current.map { alarm in

@@ -30,19 +30,19 @@ final class MembershipChanges {
     private let requests: LoopRequests
     private let settings: Settings
     private let stateMachine: StateMachine
-    private let raft: RaftStatus
+    private let status: MemberStatus
     private let peers: PeerNetwork
     private let metrics: ServerMetrics
     private let addresses: MembershipProposal.Addresses
 
     init(
-        requests: LoopRequests, settings: Settings, stateMachine: StateMachine, raft: RaftStatus, peers: PeerNetwork,
-        metrics: ServerMetrics
+        requests: LoopRequests, settings: Settings, stateMachine: StateMachine, status: MemberStatus,
+        peers: PeerNetwork, metrics: ServerMetrics
     ) {
         self.requests = requests
         self.settings = settings
         self.stateMachine = stateMachine
-        self.raft = raft
+        self.status = status
         self.peers = peers
         self.metrics = metrics
 
@@ -58,6 +58,7 @@ final class MembershipChanges {
             })
     }
 
+    private var raft: RaftStatus { status.raft }
     private var own: MemberID { stateMachine.identity.memberID }
 
     /// True if this member has applied its own removal, or has been told of it.
@@ -128,6 +129,7 @@ final class MembershipChanges {
 
         situation.noteAbsent(raft.recoveringPeers.withLock { $0 })
         situation.noteAbsent(raft.peerRepairs.withLock { $0 }.keys)
+        situation.noteStalled(status.stalledMembers(own: own))
         return situation
     }
 }

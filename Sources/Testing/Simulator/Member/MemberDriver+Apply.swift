@@ -110,7 +110,7 @@ extension MemberDriver {
 
     /// Tells the replica how far the sender of a probe has applied, as `PeerSide` does.
     func hearProgress(_ report: Bytes, from member: MemberID) {
-        guard case .running(let hashes) = ProbeReport(decoding: report) else { return }
+        guard case .running(let hashes, _) = ProbeReport(decoding: report) else { return }
         replicaInbox.append(.peerApplied(member, through: hashes.appliedIndex))
         silentEvents += 1
     }

@@ -61,6 +61,10 @@ import Testing
         #expect(original.encoded == StateHashMark.encode(marks))
         #expect(ProbeReport(decoding: original.encoded) == original)
 
+        let stalled = ProbeReport.running(MemberHashes(marks), stalls: [.log, .commits])
+        #expect(ProbeReport(decoding: stalled.encoded) == stalled)
+        #expect(MemberHashes(decoding: stalled.encoded) == nil, "an earlier release would take the stalls for hashes")
+
         let repair = ProbeReport.repairing(receivedBytes: 258)
         #expect(repair.encoded.array == [2, 1, 0, 0, 0, 0, 0, 0])
         #expect(ProbeReport(decoding: repair.encoded) == repair)

@@ -99,6 +99,28 @@ import Testing
         #expect(refusal(Self.proposal(.memberPromote, id: 4), Self.three(absent: [4])) == .membership(.learnerNotReady))
     }
 
+    @Test func aStalledMemberCountsTowardsNoQuorumAndCanBeRemoved() {
+        func allows(_ proposal: MembershipProposal, stalled: UInt64, absent: [UInt64] = []) -> Bool {
+            var proposal = proposal
+            var situation = Self.three(absent: absent)
+            situation.noteStalled([MemberID(stalled)])
+
+            guard case .propose = proposal.next(isLeader: true, situation) else { return false }
+            return true
+        }
+
+        // Member 1 leads, and member 4 is a learner.
+        for stalled: UInt64 in [1, 3] {
+            #expect(!allows(Self.proposal(.memberRemove, id: 2), stalled: stalled))
+            #expect(!allows(Self.proposal(.memberAdd, ["http://new"]), stalled: stalled))
+            #expect(allows(Self.proposal(.memberRemove, id: stalled), stalled: stalled))
+            #expect(!allows(Self.proposal(.memberRemove, id: stalled), stalled: stalled, absent: [2]))
+        }
+
+        #expect(allows(Self.proposal(.memberRemove, id: 2), stalled: 4))
+        #expect(!allows(Self.proposal(.memberPromote, id: 4), stalled: 4))
+    }
+
     @Test func aNewLeaderWaitsToHearWhoRecovers() {
         var proposal = Self.proposal(.memberRemove, id: 2)
         var situation = Self.three(absent: [])

@@ -189,6 +189,7 @@ extension ClusterTests {
                     ![0, id].contains(await followers[0].status()?.leader ?? 0)
                 }
                 #expect(leader.server.logText.contains("applying an entry hangs"))
+                #expect(try await leader.client.status().errors.contains("the disk of the store does not respond"))
 
                 #expect(await leader.server.terminate() != nil)
                 #expect(leader.server.logText.contains("stopped without closing the store"))

@@ -39,5 +39,33 @@ extension ClusterTests {
                 try await cluster.waitUntilEqual()
             }
         }
+
+        @Test("no membership change counts on the member, and it can be removed")
+        func membership() async throws {
+            try await withCluster(3, TestCluster.rareElections, hasSlowDisks: true) { cluster in
+                let (leader, followers) = try await cluster.roles()
+                let stalledID = try await followers[0].hexID()
+                let soundID = try await followers[1].hexID()
+
+                // The checks allow this addition only while all three count, and it then fails for its URL.
+                let addition = "member add x --peer-urls=\(leader.peerURL)"
+                let refused = "etcdserver: unhealthy cluster"
+                try await eventually("all members count") {
+                    try await Task.sleep(for: .milliseconds(200))
+                    return try await leader.etcdctlError(addition).contains("already exists")
+                }
+
+                try followers[0].slowDisk?.set(sync: .seconds(3600))
+                _ = try await leader.client.put("k", "1")
+                try await eventually("the leader knows of the stall") {
+                    try await Task.sleep(for: .milliseconds(200))
+                    return try await leader.etcdctlError(addition) == refused
+                }
+                #expect(try await leader.etcdctlError("member remove \(soundID)") == refused)
+
+                try await cluster.remove(stalledID, through: leader)
+                _ = try await leader.client.put("k", "2")
+            }
+        }
     }
 }

@@ -32,7 +32,9 @@ struct SlowDisk: Sendable {
     }
 
     /// Sets the minimum duration of every sync and every write. The new delays also apply to calls in progress.
-    func set(sync syncTime: Duration, write writeTime: Duration = .zero) throws {
+    ///
+    /// - Parameter part: limits the delays to the files whose paths contain it, as if those had a disk of their own.
+    func set(sync syncTime: Duration, write writeTime: Duration = .zero, only part: String = "") throws {
         let times = [syncTime, writeTime].map { time in
             let (seconds, attoseconds) = time.components
             return UInt32(clamping: seconds * 1_000_000 + attoseconds / 1_000_000_000_000).littleEndian
@@ -42,8 +44,8 @@ struct SlowDisk: Sendable {
         guard descriptor >= 0 else { throw TestFailure("cannot open \(path): \(String(cString: strerror(errno)))") }
         defer { close(descriptor) }
 
-        let written = times.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-        guard written == 8 else { throw TestFailure("cannot write \(path)") }
+        let bytes: [UInt8] = times.withUnsafeBytes { Array($0) } + Array(part.utf8) + [0]
+        guard write(descriptor, bytes, bytes.count) == bytes.count else { throw TestFailure("cannot write \(path)") }
     }
 
     func reset() throws { try set(sync: .zero) }

@@ -65,7 +65,7 @@ private struct LoopParts {
 
         membership = MembershipChanges(
             requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,
-            raft: raft, peers: peers, metrics: context.metrics)
+            status: context.status, peers: peers, metrics: context.metrics)
         leaderResponses = LeaderResponses(
             requests: requests, leases: LeaseResponses(lessor: stateMachine.lessor), membership: membership,
             headers: headers, raft: raft, applied: context.status.applied)
@@ -139,8 +139,8 @@ extension LoopServices {
         watch = WatchService(watches: parts.watches, authorization: authorization, pinned: parts.pinned)
 
         maintenance = MaintenanceService(
-            requests: requests, headers: headers, store: stateMachine.store, raft: raft, applied: applied,
-            disks: context.status.disks, alarms: parts.alarms, version: version, inboxes: inboxes, metrics: metrics,
+            requests: requests, headers: headers, store: stateMachine.store, status: context.status,
+            alarms: parts.alarms, version: version, inboxes: inboxes, metrics: metrics,
             quotaBytes: configuration.quotaBytes)
         downgrade = DowngradeService(requests: requests, headers: headers, version: version, logger: logger)
         health = HealthService(
@@ -181,6 +181,8 @@ final class ClientLoop {
     private let sweeps: SweepWaiters
     let pinned: PinnedResponses
     private let store: Store
+    /// Nil on all loops but the first.
+    private var stalls: StallSampler?
     /// Calls `tick`, and keeps the loop's services alive until `stop`.
     private var timer: Scheduled<Void>?
     /// A tenth of the interval of progress notifications, limited to between 20 and 500 ms.
@@ -230,9 +232,12 @@ final class ClientLoop {
         consoleKeys = ConsoleEndpoints.KeyAccess(
             store: store, reads: reads, authorization: parts.authorization, applied: applied, dispatcher: dispatcher)
         endpoints = HTTPEndpoints(
-            requests: requests, member: stateMachine.identity.memberID, raft: context.status.raft, applied: applied,
-            disks: context.status.disks, alarms: parts.alarms, clusterVersion: parts.version, metrics: context.metrics,
-            collector: collector)
+            requests: requests, member: stateMachine.identity.memberID, status: context.status, alarms: parts.alarms,
+            clusterVersion: parts.version, metrics: context.metrics, collector: collector)
+
+        if inbox === context.inboxes.loops.first {
+            stalls = StallSampler(status: context.status, metrics: context.metrics, logger: context.logger)
+        }
 
         inbox.whenFilled { [unowned self] in receive() }
         scheduleTick()
@@ -268,6 +273,7 @@ final class ClientLoop {
         services.health.tick()
         sweeps.tick()
         watches.tick()
+        stalls?.tick()
         pinned.tick(compactRevision: store.compactRevision)
     }
 

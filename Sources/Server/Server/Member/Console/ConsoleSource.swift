@@ -4,6 +4,7 @@ import MartletDiagnosis
 import MartletIOInterfaces
 import MartletLeasing
 import MartletMVCC
+import MartletMemberCore
 import MartletPeers
 import MartletPrimitives
 import MartletStateMachine
@@ -85,7 +86,7 @@ final class ConsoleSource: MonitoredMember {
         let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
         report.leader = leader == .none ? "" : leader.description
         report.isRecovering = status.raft.isRecovering.load(ordering: .relaxed)
-        report.isCommitStalled = status.raft.isCommitStalled.load(ordering: .relaxed)
+        report.isCommitStalled = status.ownStalls().contains(.commits)
         report.start = metrics.start.report
         report.term = Int(clamping: status.raft.term.load(ordering: .relaxed))
         report.appliedIndex = Int(clamping: status.applied.appliedIndex.load(ordering: .relaxed))
@@ -105,7 +106,10 @@ final class ConsoleSource: MonitoredMember {
         report.growth = workload.withLock { $0.growth }
 
         report.disk.isFull = status.disks.isFull
-        report.disk.busySeconds = Double(status.disks.busyNanoseconds(now: SystemClock().now())) / 1e9
+        report.disk.busySeconds = Double(status.busyNanoseconds(now: SystemClock().now())) / 1e9
+        let history: StallHistory = metrics.stalls.withLock { $0 }
+        report.disk.recentStalls = history.count
+        report.disk.longestStallSeconds = history.longestSeconds
 
         report.backupIntervalSeconds = metrics.backups.intervalSeconds
         report.backupTime = Double(metrics.backups.lastSuccessSeconds)

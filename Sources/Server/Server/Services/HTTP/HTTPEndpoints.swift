@@ -12,6 +12,7 @@ import Synchronization
 final class HTTPEndpoints: HTTPResponder {
     private let requests: LoopRequests
     private let member: MemberID
+    private let status: MemberStatus
     private let raft: RaftStatus
     private let applied: AppliedStatus
     private let disks: DiskStatus
@@ -21,14 +22,15 @@ final class HTTPEndpoints: HTTPResponder {
     private let collector: MetricsCollector
 
     init(
-        requests: LoopRequests, member: MemberID, raft: RaftStatus, applied: AppliedStatus, disks: DiskStatus,
-        alarms: ActiveAlarms, clusterVersion: ClusterVersion, metrics: ServerMetrics, collector: MetricsCollector
+        requests: LoopRequests, member: MemberID, status: MemberStatus, alarms: ActiveAlarms,
+        clusterVersion: ClusterVersion, metrics: ServerMetrics, collector: MetricsCollector
     ) {
         self.requests = requests
         self.member = member
-        self.raft = raft
-        self.applied = applied
-        self.disks = disks
+        self.status = status
+        raft = status.raft
+        applied = status.applied
+        disks = status.disks
         self.alarms = alarms
         self.clusterVersion = clusterVersion
         self.metrics = metrics
@@ -137,10 +139,8 @@ final class HTTPEndpoints: HTTPResponder {
             return sendHealth("RAFT NO LEADER", reply)
         }
         if query.isTrue("serializable") { return sendHealth(nil, reply) }
-        if raft.isCommitStalled.load(ordering: .relaxed) { return sendHealth(RaftStatus.commitStallText, reply) }
-        // The read would succeed, but the cluster cannot spare another member.
-        if raft.isLogStalled.load(ordering: .relaxed) { return sendHealth(RaftView.logStallError, reply) }
-        if disks.isStoreStalled(now: SystemClock().now()) { return sendHealth(DiskStatus.storeStallText, reply) }
+        // The read needs no disk, so it would succeed in a stall.
+        if let stall = status.stalls().first { return sendHealth(stall.text, reply) }
         requests.linearize { [self] error in sendHealth(error.map { "RANGE ERROR:\(RPCStatus($0).message)" }, reply) }
     }
 
@@ -181,9 +181,9 @@ final class HTTPEndpoints: HTTPResponder {
 
             // A linearizable read succeeds on heartbeats alone, even if no entry reaches a majority. Stalled
             // replication therefore counts as a part of `linearizable_read`, and is excluded with it.
-            if needsReadIndex, only == nil, raft.isCommitStalled.load(ordering: .relaxed) {
+            if needsReadIndex, only == nil, raft.isReplicationStalled.load(ordering: .relaxed) {
                 failed = true
-                lines += "[-]replication failed: \(RaftStatus.commitStallText)\n"
+                lines += "[-]replication failed: \(Stall.commits.text)\n"
             }
 
             for name in names {

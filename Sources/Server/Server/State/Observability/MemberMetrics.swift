@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletLeasing
+import MartletMemberCore
 import MartletPrimitives
 import MartletStateMachine
 import Synchronization
@@ -7,8 +8,7 @@ import Synchronization
 /// The metrics of the member itself: its Raft state, health, alarms and leases.
 struct MemberMetrics: MetricsSection {
     let member: MemberID
-    let raft: RaftStatus
-    let applied: AppliedStatus
+    let status: MemberStatus
     let alarms: ActiveAlarms
     let lessor: Lessor
     let auth: PublishedAuth
@@ -18,6 +18,9 @@ struct MemberMetrics: MetricsSection {
     let quotaBytes: Int64
     let version: ClusterVersion
     let featureGates: FeatureGates
+
+    private var raft: RaftStatus { status.raft }
+    private var applied: AppliedStatus { status.applied }
 
     func add(to page: inout MetricsPage) {
         addRaftState(to: &page)
@@ -66,6 +69,15 @@ struct MemberMetrics: MetricsSection {
         metrics.calls.add(to: &page)
     }
 
+    private func addStalls(to page: inout MetricsPage) {
+        let stalls: [Stall] = status.stalls()
+        func value(_ stall: Stall) -> Int { stalls.count { $0 == stall } }
+
+        page.gauge("martlet_log_stalled", "Whether the disk of the log does not respond.", value(.log))
+        page.gauge("martlet_store_stalled", "Whether the disk of the store does not respond.", value(.store))
+        page.gauge("martlet_commits_stalled", "Whether the leader's entries reach no majority.", value(.commits))
+    }
+
     private func addRaftState(to page: inout MetricsPage) {
         let leader = raft.leader.load(ordering: .relaxed)
         let appliedIndex = Int(applied.appliedIndex.load(ordering: .relaxed))
@@ -84,9 +96,7 @@ struct MemberMetrics: MetricsSection {
         page.gauge(
             "martlet_log_unsynced_entries", "Committed entries that this member's disk has not synced yet.",
             raft.unsyncedEntries.load(ordering: .relaxed))
-        page.gauge(
-            "martlet_log_stalled", "Whether committed entries wait for a disk that has not responded for 5 seconds.",
-            raft.isLogStalled.load(ordering: .relaxed) ? 1 : 0)
+        addStalls(to: &page)
         page.addRepair(receivedBytes: nil)
         page.gauge("martlet_raft_quiescent", "Always 0: a cluster never pauses its heartbeats.", 0)
 

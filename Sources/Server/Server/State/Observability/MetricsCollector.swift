@@ -44,7 +44,7 @@ final class MetricsCollector: Sendable {
         let member = stateMachine.identity.memberID
         sections = [
             MemberMetrics(
-                member: member, raft: status.raft, applied: status.applied,
+                member: member, status: status,
                 alarms: ActiveAlarms(stateMachine: stateMachine, disks: status.disks), lessor: stateMachine.lessor,
                 auth: stateMachine.auth,
                 metrics: metrics, logQueue: logQueue, quotaBytes: configuration.quotaBytes,

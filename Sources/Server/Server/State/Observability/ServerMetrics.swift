@@ -1,3 +1,4 @@
+import MartletDiagnosis
 package import Synchronization
 
 /// The metrics that the server's threads update. The store, the lessor, the watch hubs and the transport keep their own
@@ -39,6 +40,7 @@ package final class ServerMetrics: Sendable {
     let backups = BackupMetrics()
     let clientCertificates = ClientCertificates()
     let start = StartNotes()
+    let stalls = Mutex(StallHistory())
     package let healthSuccess = Counter()
     package let healthFailures = Counter()
 

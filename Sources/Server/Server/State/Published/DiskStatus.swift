@@ -1,3 +1,4 @@
+import MartletMemberCore
 package import Synchronization
 
 /// The state of the disks, for the other threads. The log's owner writes the first two values, the backend thread
@@ -5,7 +6,6 @@ package import Synchronization
 package final class DiskStatus: Sendable {
     /// A commit consists of many disk operations, so it gets far more time than a sync of the log.
     private static let storeStallNanoseconds: UInt64 = 60_000_000_000
-    static let storeStallText: String = "the disk of the store does not respond"
 
     /// The start of the log's pending disk operation, in the clock's nanoseconds; 0 while none is pending.
     package let logBusySince = Atomic<UInt64>(0)
@@ -24,6 +24,8 @@ package final class DiskStatus: Sendable {
     package var isFull: Bool { isLogFull.load(ordering: .relaxed) || isStoreFull.load(ordering: .relaxed) }
 
     package init() {}
+
+    func isLogStalled(now: UInt64) -> Bool { Self.age(of: logBusySince, now: now) >= Stall.logNanoseconds }
 
     /// True if the store's disk hangs. The log does not notice that if it has a disk of its own.
     func isStoreStalled(now: UInt64) -> Bool {

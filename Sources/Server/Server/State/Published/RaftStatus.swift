@@ -23,12 +23,11 @@ package final class RaftStatus: Sendable {
     /// See `RaftView.isRecovering` and `RaftView.isEmpty`.
     let isRecovering = Atomic<Bool>(false)
     let isEmpty = Atomic<Bool>(true)
-    /// True if the leader's entries reach no majority, although a majority responds; see `CommitMonitor`.
+    /// See the properties of `RaftView` with these names. Health checks read `MemberStatus.stalls` instead.
     let isCommitStalled = Atomic<Bool>(false)
-    static let commitStallText = "entries reach no majority, although heartbeats do"
-    /// See `RaftView.unsyncedEntries` and `RaftView.isLogStalled`.
+    let isReplicationStalled = Atomic<Bool>(false)
+    let applyStallNanoseconds = Atomic<UInt64>(0)
     let unsyncedEntries = Atomic<Int>(0)
-    let isLogStalled = Atomic<Bool>(false)
     /// The peers that recover their logs, as the leader knows it; empty on other members. Written once a tick.
     let recoveringPeers = Mutex<[MemberID]>([])
     /// See `RaftView.isAcceptingLoss` and `RaftView.longerMember`.
@@ -37,6 +36,8 @@ package final class RaftStatus: Sendable {
     /// The peers that are repairing their stores and so take no part in Raft, with the bytes that each has received.
     /// This value comes from the peers' probes, and not from the replica thread.
     let peerRepairs = Mutex<[MemberID: Int]>([:])
+    /// The stalls in each peer's last probe.
+    let peerStalls = Mutex<[MemberID: [Stall]]>([:])
     /// The match index of each member, as the leader knows it; empty on other members. Written once a tick.
     package let matchIndexes = Mutex<[MemberID: LogIndex]>([:])
     /// The progress of the followers that are behind. Written once a tick.
@@ -61,7 +62,8 @@ package final class RaftStatus: Sendable {
         isEmpty.store(view.isEmpty, ordering: .relaxed)
         isCommitStalled.store(view.isCommitStalled, ordering: .relaxed)
         unsyncedEntries.store(view.unsyncedEntries, ordering: .relaxed)
-        isLogStalled.store(view.isLogStalled, ordering: .relaxed)
+        isReplicationStalled.store(view.isReplicationStalled, ordering: .relaxed)
+        applyStallNanoseconds.store(view.applyStallNanoseconds, ordering: .relaxed)
         leaderlessSince.store(view.leaderlessSince, ordering: .relaxed)
 
         let before = leader.exchange(view.leader.rawValue, ordering: .relaxed)

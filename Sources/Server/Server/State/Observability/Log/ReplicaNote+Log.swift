@@ -28,12 +28,8 @@ extension Logger {
                 metadata: ["to": "\(member)", "stalled-ms": "\(nanoseconds / 1_000_000)"])
         case .commitStalled(let index):
             error(
-                "\(RaftStatus.commitStallText): the network may drop large packets (a wrong MTU) or be very slow",
+                "\(Stall.commits.text): the network may drop large packets (a wrong MTU) or be very slow",
                 metadata: ["commit-index": .stringConvertible(index.rawValue)])
-        case .logStalled(let index):
-            error(
-                "\(RaftView.logStallError): only the other members store new writes",
-                metadata: ["synced-index": .stringConvertible(index.rawValue)])
         case .refusedMessage(let reason):
             error("refused a message of another member", metadata: ["reason": "\(reason)"])
         case .compactsEarly(let compaction, let space): log(compaction, space)
