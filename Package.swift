@@ -406,7 +406,7 @@ let package = Package(
             [
                 "MartletBackups", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor", "MartletHost",
                 "MartletHostPlans", "MartletKine", "MartletPrimitives", "MartletRestore", "MartletStateMachine",
-                "MartletToolSupport",
+                "MartletToolSupport", "MartletYAML",
             ]),
         tests(
             "BackupCoreTests", in: "Computing",

@@ -1,6 +1,7 @@
 """An upgrade of k3s goes wrong, and is undone. `make test-k3s` runs this on a real k3s."""
 import base64
 import json
+import re
 import unittest
 
 from hosts import NAMES
@@ -151,6 +152,24 @@ class K3sUpgrade(HostCase):
         self.assertNotIn("managed-etcd", host.run(FINALIZERS))
         self.command(host, "martletctl restore new/directory --yes")
         self.expect("saved", "before")
+
+    @is_long
+    def test_snapshot_of_k3s_on_a_new_machine(self) -> None:
+        host = self.host
+        host.install_k3s("--cluster-init")
+        host.run(f"""k3s kubectl create configmap saved; {ETCD} snapshot save of-k3s
+            cp /var/lib/rancher/k3s/server/token old-token""")
+        host.wipe()
+        host.install_k3s()
+        self.assertIn("the newest: martletctl restore /root/of-k3s", self.refused(host, "martletctl restore . --yes"))
+
+        advice = " ".join(self.refused(host, "martletctl restore of-k3s --yes").split())
+        self.assertIn("`token: TOKEN` in /etc/rancher/k3s/config.yaml", advice)
+        host.run('mkdir -p /etc/rancher/k3s; echo "token: $(cat old-token)" >>/etc/rancher/k3s/config.yaml')
+
+        history = re.search(r"--history \w+", advice)[0]
+        self.assertIn("the token decrypts", self.command(host, f"martletctl restore of-k3s --yes {history}"))
+        self.expect("saved")
 
     @is_long
     def test_key_that_was_replaced_too_early(self) -> None:

@@ -23,7 +23,17 @@ package struct KineFile: KineSource {
         }
     }
 
-    private static let magic = Array("SQLite format 3\0".utf8)
+    /// One write.
+    struct Row {
+        let key: Bytes
+        let value: Bytes
+        let createRevision: Int64
+        let revision: Int64
+        let lease: Int64
+        let isDeletion: Bool
+    }
+
+    static let magic = Array("SQLite format 3\0".utf8)
     /// This byte of the header tells whether the database uses a write-ahead file. Source: SQLite's file format.
     private static let writeVersionOffset = 18
     private static let writeVersionWithLog = Bytes([2])
@@ -40,7 +50,11 @@ package struct KineFile: KineSource {
     private let stamps: [Int]
 
     /// Opens and verifies the file.
-    package init(path given: String, progress: KineProgress) throws {
+    ///
+    /// - Parameter repetition: The end of a warning, which says how to repeat the command with a better copy.
+    package init(
+        path given: String, progress: KineProgress, repetition: String = "empty the data directory, and run this again"
+    ) throws {
         // SQLite keeps its other files beside the target of a symlink.
         guard let resolved = realpath(given, nil) else {
             throw TransferError("open \(given): \(errorText(errno).lowercased())")
@@ -99,7 +113,7 @@ package struct KineFile: KineSource {
         self.reader = reader
         self.table = table
         self.revision = revision
-        try warnOfMissingLog()
+        try warnOfMissingLog(repetition)
     }
 
     /// Reads one value, and counts the keys, in a file that kine may be writing. Nil if it cannot be read just now.
@@ -122,7 +136,7 @@ package struct KineFile: KineSource {
     /// Warns if the write-ahead file is missing or truncated. That is not an error, because SQLite removes the file at
     /// a clean shutdown. But k3s usually leaves it behind, with the newest writes, and a copy to a full disk truncates
     /// it.
-    private mutating func warnOfMissingLog() throws {
+    private mutating func warnOfMissingLog(_ repetition: String) throws {
         guard try file.read(count: 1, at: Self.writeVersionOffset) == Self.writeVersionWithLog else { return }
 
         let files = SystemFileSystem()
@@ -130,7 +144,7 @@ package struct KineFile: KineSource {
         guard try files.exists(log) else {
             return warnings.append(
                 "Warning: \(log) is missing, so the newest writes may be lost. If \(file.path) is a copy, and the "
-                    + "original has such a file beside it, copy both, empty the data directory, and run this again.")
+                    + "original has such a file beside it, copy both, \(repetition).")
         }
 
         let sizeBytes = try files.size(log)
@@ -144,7 +158,7 @@ package struct KineFile: KineSource {
         let problem = expectedBytes.map { "has only \(sizeBytes) of its \($0) bytes" } ?? "is empty"
         warnings.append(
             "Warning: \(log) \(problem), so the newest writes may be lost. If it is a copy, and the original is "
-                + "larger, copy it again, empty the data directory, and run this again.")
+                + "larger, copy it again, \(repetition).")
     }
 
     package func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
@@ -155,7 +169,35 @@ package struct KineFile: KineSource {
                     key: row.bytes(0), value: row.bytes(1), createRevision: row.number(2), revision: row.number(3),
                     lease: row.number(4)))
         }
+        try checkUnchanged()
+    }
 
+    /// The first revision whose state is complete. kine keeps that of its last compaction in a row of its own.
+    func oldestRevision() throws -> Int64 {
+        guard try reader.columns(of: table.name).contains("prev_revision") else { return revision }
+
+        let query = "SELECT MAX(prev_revision) FROM \(table.name) WHERE name = '\(KineRecord.markerKey)'"
+        return min(revision, max(1, try reader.number(query)))
+    }
+
+    /// Passes on the newest row of each key at a revision, and then all later rows, in the order of revisions.
+    func forEachRow(since oldest: Int64, _ body: (Row) throws -> Void) throws {
+        let query = """
+            SELECT name, value, \(table.createRevision), id, \(table.lease), \(table.isDeleted) FROM \(table.name)
+            WHERE (id > \(oldest) OR id IN (SELECT MAX(id) FROM \(table.name) WHERE id <= \(oldest) GROUP BY name))
+                AND name IS NOT '\(KineRecord.markerKey)' AND name IS NOT '\(KineRecord.storedMarkerKey)'
+            ORDER BY id
+            """
+        try reader.run(query) { row in
+            try body(
+                Row(
+                    key: row.bytes(0), value: row.bytes(1), createRevision: row.number(2), revision: row.number(3),
+                    lease: row.number(4), isDeletion: row.number(5) != 0))
+        }
+        try checkUnchanged()
+    }
+
+    private func checkUnchanged() throws {
         // An import acts as the owner of the data directory, who can see neither k3s' files nor its process.
         try FileAccount(user: geteuid(), group: getegid()).act {
             try Self.checkUnused(file.path)
@@ -194,8 +236,11 @@ package struct KineFile: KineSource {
 
     // MARK: Other processes
 
+    /// Another process that may write the file. Its ID is not positive if it is in another namespace.
+    static func user(of path: String) -> pid_t? { lockHolder(path) ?? lockHolder(path + "-shm") ?? opener(path) }
+
     static func checkUnused(_ path: String) throws {
-        guard let user = lockHolder(path) ?? lockHolder(path + "-shm") ?? opener(path) else { return }
+        guard let user = Self.user(of: path) else { return }
         throw TransferError(
             "\(path) is open in \(user > 0 ? "process \(user)" : "another process"): stop k3s or kine first")
     }

@@ -1,5 +1,6 @@
 // Kine: moves data between Martlet and kine, the default store of k3s. `KineImport` creates a member from a `KineFile`
 // or a `KineEndpoint`, and `KineExport` goes the other way. `KineBlock` keeps k3s from starting on an old database.
+// `KineHistory` gives the old versions in a file to the commands that read history.
 //
 // Owner thread: none. Each object is used by one caller at a time.
 // Invariants: an import never changes kine's data, and fails if that data changes while it is read.

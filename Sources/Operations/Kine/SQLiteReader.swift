@@ -47,7 +47,16 @@ final class SQLiteReader {
     /// - Parameters:
     ///   - path: An absolute path without symlinks.
     ///   - hasLog: True if the write-ahead file has content.
-    init(path: String, hasLog: Bool) throws {
+    convenience init(path: String, hasLog: Bool) throws {
+        // Unless the file is immutable, SQLite creates a missing write-ahead file. If it is, SQLite ignores that file.
+        try self.init(path: path, parameters: "?immutable=\(!hasLog)", fileSystem: "unix-none")
+
+        // In this mode the index of the write-ahead file is in memory, and not in a file with the ending -shm.
+        try run("PRAGMA locking_mode = EXCLUSIVE") { _ in }
+        try run("PRAGMA cache_size = -16384") { _ in }
+    }
+
+    private init(path: String, parameters: String, fileSystem: String) throws {
         let library = try SQLiteLibrary()
         let open: @convention(c) (Text, Result, Int32, Text) -> Int32 = try library.find("open_v2")
         prepare = try library.find("prepare_v2")
@@ -59,17 +68,25 @@ final class SQLiteReader {
         columnCount = try library.find("column_bytes")
         self.path = path
 
-        // Unless the file is immutable, SQLite creates a missing write-ahead file. If it is, SQLite ignores that file.
-        let uri = "file:" + path.utf8.map { "%" + $0.hex(width: 2) }.joined() + (hasLog ? "" : "?immutable=1")
         var opened: Handle = nil
-        let code = open(uri, &opened, Self.readOnlyByURI, "unix-none")
+        let code = open(Self.uri(of: path) + parameters, &opened, Self.readOnlyByURI, fileSystem)
         connection = opened
         guard code == 0 else { throw failure(code) }
-
-        // In this mode the index of the write-ahead file is in memory, and not in a file with the ending -shm.
-        try run("PRAGMA locking_mode = EXCLUSIVE") { _ in }
-        try run("PRAGMA cache_size = -16384") { _ in }
     }
+
+    /// Lets SQLite copy one state of a database that another process is writing. Unlike a reader, this takes SQLite's
+    /// locks, as any of its clients does.
+    static func copy(_ path: String, to target: String) throws {
+        let close: @convention(c) (Handle) -> Int32 = try SQLiteLibrary().find("close")
+        let reader = try SQLiteReader(path: path, parameters: "", fileSystem: "unix")
+        defer { _ = close(reader.connection) }
+
+        try reader.run("PRAGMA busy_timeout = 10000") { _ in }
+        try reader.run("PRAGMA synchronous = OFF") { _ in }
+        try reader.run("VACUUM INTO '\(uri(of: target))'") { _ in }
+    }
+
+    private static func uri(of path: String) -> String { "file:" + path.utf8.map { "%" + $0.hex(width: 2) }.joined() }
 
     /// Passes each row of a query to `body`.
     func run(_ query: String, _ body: (Row) throws -> Void) throws {

@@ -21,9 +21,11 @@ extension BackupInspector {
         let names = HostFiles.names(in: location)
         guard !names.isEmpty, names.allSatisfy({ BackupName($0) == nil }) else { return }
 
-        throw CommandError.failure(
-            "\(location) has no backups. To restore a snapshot in it, name the file: martletctl restore "
-                + shellWord(location + "/FILE"))
+        let advice = "\(location) has no backups. To restore a snapshot in it, name the file"
+        guard let newest = SavedSnapshot.newestFile(in: location) else {
+            throw CommandError.failure("\(advice): martletctl restore \(shellWord(location + "/FILE"))")
+        }
+        throw CommandError.failure("\(advice), such as the newest: martletctl restore \(shellWord(newest))")
     }
 
     func readFile(_ request: RestoreRequest, on host: HostFacts, into backup: inout BackupFacts) throws -> SavedServer {
@@ -41,6 +43,7 @@ extension BackupInspector {
             let saved = try Self.open(content, named: path)
             if saved.isWrittenByEtcd, host.k3s.etcd != nil { throw Self.adviceOnReset(with: path, for: host.k3s) }
             backup.isWrittenByEtcd = saved.isWrittenByEtcd
+            backup.k3sSettingsFile = host.k3s.settingsFile
 
             return try saved.withStore(in: Self.scratchParent) { store in
                 let history = BackupLineage(at: .zero) { store.meta($0) }.history ?? saved.image.clusterID

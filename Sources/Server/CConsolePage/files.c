@@ -46,6 +46,12 @@ static const unsigned char kubernetes_js[] = {
 static const unsigned char diff_js[] = {
 #embed "Page/diff.js"
 };
+static const unsigned char commands_js[] = {
+#embed "Page/commands.js"
+};
+static const unsigned char managers_js[] = {
+#embed "Page/managers.js"
+};
 
 // The plot library comes from Debian's package libjs-dygraphs. Without it the file is blank, and the page says so.
 static const unsigned char dygraph_js[] = {
@@ -66,6 +72,7 @@ static const struct {
     ENTRY(index, html), ENTRY(console, css), ENTRY(icon, svg), ENTRY(main, js), ENTRY(api, js),
     ENTRY(dom, js), ENTRY(format, js), ENTRY(cluster, js), ENTRY(plots, js), ENTRY(store, js),
     ENTRY(keys, js), ENTRY(values, js), ENTRY(kubernetes, js), ENTRY(diff, js), ENTRY(dygraph, js),
+    ENTRY(commands, js), ENTRY(managers, js),
 };
 
 const unsigned char *martlet_console_file(const char *name, size_t *count) {

@@ -11,6 +11,8 @@ package struct BackupFacts: Sendable {
     package var source = Source.members
     /// True for a snapshot of k3s' embedded etcd.
     package var isWrittenByEtcd = false
+    /// The file in which the user can give this host the token of such a snapshot.
+    package var k3sSettingsFile = ""
     /// A selection that keeps naming the same moment when newer backups arrive.
     package var choice = BackupSelection()
     package var location: String {
@@ -84,12 +86,20 @@ package struct BackupFacts: Sendable {
         var lines = [Line("backup", "\(moment), in \(location)"), Line("content", contents)]
         lines.append(Line("members", members.map(\.title).joined(separator: ", ")))
         if hasK3sData {
-            let lack = "no known token decrypts its data: give the newest recovery file with --key"
-            lines.append(Line("k3s", k3sToken == nil ? lack : "the token decrypts its data"))
+            lines.append(Line("k3s", textOfToken))
             lines.append(Line("version", textOfReleases))
         }
         if let text = secrets.text { lines.append(Line("Secrets", text)) }
         return lines + warnings.map { Line("warning", $0) } + newerData
+    }
+
+    private var textOfToken: String {
+        if k3sToken != nil { return "the token decrypts its data" }
+
+        let lack = "no known token decrypts its data"
+        guard isWrittenByEtcd else { return "\(lack): give the newest recovery file with --key" }
+        return "\(lack). The old server had it in /var/lib/rancher/k3s/server/token. Set it as `token: TOKEN` in "
+            + "\(k3sSettingsFile), and repeat this command without restarting k3s"
     }
 
     private var textOfReleases: String {

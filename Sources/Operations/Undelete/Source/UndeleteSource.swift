@@ -1,6 +1,6 @@
 package import MartletBackups
 import MartletDataTransfer
-import MartletMVCC
+package import MartletMVCC
 import MartletPrimitives
 
 /// The state that a source had at the chosen revision.
@@ -22,6 +22,8 @@ package struct UndeleteSource {
         /// The target's own revisions since its last compaction.
         case history
         case snapshot(path: String, identities: [AgeIdentity], checksHash: Bool)
+        /// The history of another datastore, in a temporary store.
+        case converted(Store, name: String)
         case backups(BackupArchive, address: String)
     }
 
@@ -50,7 +52,7 @@ package struct UndeleteSource {
     package var title: String {
         switch origin {
         case .history: "the store's history"
-        case .snapshot(let name, _, _), .backups(_, let name): name
+        case .snapshot(let name, _, _), .converted(_, let name), .backups(_, let name): name
         }
     }
 
@@ -99,6 +101,10 @@ package struct UndeleteSource {
                 let state = try readBackups(archive, start, &reader, areas, target.progress, body)
                 return (reader, state)
             }
+        case .converted(let store, _):
+            var reader = make(toRevision)
+            let state = try Self.wrappingErrors { try readSnapshot(store, &reader, areas, body) }
+            return (reader, state)
         case .snapshot(let file, let identities, let checksHash):
             var reader = make(toRevision)
             let state = try Self.wrappingErrors {

@@ -10,8 +10,8 @@ import MartletUndelete
 struct OriginOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A directory or s3://BUCKET/PREFIX with backups, or a snapshot of Martlet or etcd; the store's own history "
-                + "by default.", valueName: "source"), completion: .file())
+            "A directory or s3://BUCKET/PREFIX with backups, a snapshot of Martlet or etcd, or k3s' state.db; the "
+                + "store's own history by default.", valueName: "source"), completion: .file())
     var from: String?
 
     @Flag(help: "Accept a snapshot without its hash, such as a copy of a member's data file.")
@@ -62,12 +62,23 @@ struct OriginOptions: ParsableArguments {
     func open(_ progress: ProgressDisplay, relativeTime: String?) throws(CommandError) -> UndeleteSource {
         guard let from else { return UndeleteSource(.history, flags: words) }
         guard isLocation else {
+            if let database = try K3sSources.database(at: from, progress) {
+                return UndeleteSource(database, flags: words)
+            }
+
             let identities = try location.keys.read()
             return UndeleteSource(
                 .snapshot(path: from, identities: identities, checksHash: !skipHashCheck), flags: words)
         }
 
-        let archive = try location.open(from)
+        let archive: BackupArchive
+        do throws(CommandError) {
+            archive = try location.open(from)
+        } catch {
+            guard let advice = K3sSources.advice(onDirectory: from) else { throw error }
+            throw .failure(advice)
+        }
+
         archive.progress = progress.transfer
         if location.keys.identity.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }),
             archive.chains.contains(where: { !$0.snapshots.isEmpty })

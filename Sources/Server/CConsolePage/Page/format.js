@@ -10,6 +10,8 @@ export const rate = value => scaled(value, [[1e6, "M"], [1e3, "k"], [1, ""]]);
 export const bytes = value => scaled(value, [[1e12, " TB"], [1e9, " GB"], [1e6, " MB"], [1e3, " kB"], [1, " B"]]);
 export const duration = seconds =>
     scaled(seconds, [[86400, " d"], [3600, " h"], [60, " min"], [1, " s"], [1e-3, " ms"], [1e-6, " µs"]]);
+// Sweden writes the year first, as martletctl does.
+export const localTime = milliseconds => new Date(milliseconds).toLocaleString("sv-SE", {timeZoneName: "short"});
 // The histograms of disk operations do not resolve shorter times.
 export const diskTime = seconds => seconds === null ? null : seconds <= 0.001 ? "< 1 ms" : duration(seconds);
 

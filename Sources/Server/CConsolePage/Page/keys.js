@@ -1,11 +1,14 @@
 // The page "Keys": a browser of prefixes, and the versions of one key.
 import {read, request} from "./api.js";
+import {revertCommand, undeleteCommand} from "./commands.js";
 import {diff, withContext} from "./diff.js";
 import {address, badge, box, button, card, command, element, empty, small, span, table} from "./dom.js";
-import {bytes, count, keyName} from "./format.js";
+import {bytes, count, keyName, localTime} from "./format.js";
+import {withoutManagedFields, writer} from "./managers.js";
 import {describe} from "./values.js";
 
 const LINES_MAX = 5000;
+const isCompacted = error => error.status === 410;
 const folder = key => key.slice(0, key.lastIndexOf("/") + 1);
 export const keyAddress = key => address("keys", {prefix: folder(key), key});
 
@@ -56,8 +59,16 @@ function keyView(key, signal) {
     async function choose(version, choice) {
         chosen = version;
         for (const other of choices.children) other.ariaPressed = other === choice;
-        const view = await versionView(key, version, signal).catch(error => [empty(error.message)]);
+        const view = await versionView(key, version, signal).catch(failureView);
         if (chosen === version) shown.replaceChildren(...view);
+    }
+    function failureView(error) {
+        if (!isCompacted(error)) return [empty(error.message)];
+        return [empty(["The store was compacted since this list was read. ", button("Read it again", () => {
+            chosen = undefined;
+            choices.replaceChildren();
+            load(0);
+        })])];
     }
     function add({versions, next}) {
         for (const version of versions) {
@@ -89,11 +100,11 @@ async function readValue(key, revision, signal) {
     return {...describe(content), size: bytes(size) + cut};
 }
 
-async function versionView(key, {revision, version}, signal) {
-    const value = version ? await readValue(key, revision, signal) : {format: "deleted", lines: []};
+async function versionView(key, {revision, version, lastRevision}, signal) {
+    // Most objects were written before the last compaction, so their own revision cannot be read any more.
+    const value = version ? await readValue(key, lastRevision, signal) : {format: "deleted", lines: []};
     const before = version === 1 ? null : await readValue(key, revision - 1, signal).catch(error => {
-        const isCompacted = error.status === 410;
-        if (!isCompacted) throw error;
+        if (!isCompacted(error)) throw error;
     });
     const text = box("lines");
     const mode = (title, makeLines) => button(title, event => {
@@ -104,18 +115,38 @@ async function versionView(key, {revision, version}, signal) {
         if (lines.length > LINES_MAX) text.append(small(`${count(lines.length - LINES_MAX)} more lines are not shown`));
     });
     const modes = [
-        before && mode("Changes", () => withContext(diff(before.lines, value.lines))),
+        before && mode("Changes", () => changedLines(before, value)),
         version && mode("Value", () => value.lines.map(text => ({kind: "same", text}))),
     ].filter(Boolean);
     modes[0]?.click();
     const title = element("h3", {}, value.title, " ", badge("muted", value.format), " ",
         version > 0 && small(`version ${count(version)} · ${value.size}`));
-    return [box("bar", title, modes), ...version ? [] : [undeleteView(key, revision)], text];
+
+    const remarks = [];
+    if (version === 0) remarks.push(undoView("bring it back", undeleteCommand(key, revision)));
+    else remarks.push(writerView(value, before));
+    if (before && value.isObject) {
+        remarks.push(undoView("undo this change and all later ones", revertCommand(key, revision - 1)));
+    }
+    return [box("bar", title, modes), ...remarks.filter(Boolean), text];
 }
 
-function undeleteView(key, revision) {
-    // A key has its other bytes as %XX, which bash and zsh read as \xXX between $' and '.
-    const word = /^[\w/.:@+=-]+$/.test(key) ? key : `$'${key.replace(/['\\]/g, "\\$&").replaceAll("%", "\\x")}'`;
-    return box("undelete", small("This prints a plan to bring it back. After the next compaction, add --from BACKUPS."),
-        command(`martletctl undelete --exact ${word} --to-revision ${revision}`));
+function changedLines(before, after) {
+    return withContext(diff(withoutManagedFields(before.lines), withoutManagedFields(after.lines)));
+}
+
+function writerView(value, before) {
+    const entry = writer(value.managers, before?.managers ?? []);
+    if (!entry) return undefined;
+
+    // Without the version before, the entry may be older than this write.
+    let text = `Last recorded write by ${entry.name}`;
+    if (before) text = `Written by ${entry.name}`;
+    if (entry.time) text += ` at ${localTime(entry.time)}`;
+    return box("writer", text);
+}
+
+function undoView(purpose, line) {
+    const text = `This prints a plan to ${purpose}. After the next compaction, add --from BACKUPS.`;
+    return line && box("undo", small(text), command(line));
 }

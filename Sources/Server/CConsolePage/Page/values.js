@@ -5,6 +5,7 @@ const DEPTH_MAX = 32;
 const hex = bytes => Array.from(bytes, byte => byte.toString(16).padStart(2, "0")).join(" ");
 // Invisible characters could hide or reorder their neighbours.
 const visible = line => line.replace(/[^\P{C}\t]/gu, character => `\\u{${character.codePointAt(0).toString(16)}}`);
+const manager = (name, time) => ({name: visible(name).slice(0, 128), time: new Date(time).getTime() || 0});
 
 function attempt(parse) {
     try {
@@ -19,14 +20,17 @@ function asText(bytes) {
     return /[\x00-\x08\x0b\x0c\x0e-\x1f]/.test(text ?? "") ? undefined : text;
 }
 
-/** Returns the format of a value, its lines, and for an object its kind and name as a title. */
+/** Returns the format of a value, its lines, and for an object its kind and name as a title, and its managers. */
 export function describe(bytes) {
     const head = String.fromCharCode(...bytes.subarray(0, 8));
     const text = asText(bytes);
     const value = head.startsWith("k8s\0") && attempt(() => kubernetesObject(bytes.subarray(4)))
         || text !== undefined && (attempt(() => jsonValue(text)) ?? {format: "text", lines: text.split("\n")})
         || {format: head === "k8s:enc:" ? "encrypted by the API server" : "binary", lines: dump(bytes)};
-    return {format: value.format, title: visible(value.title ?? "").slice(0, 300), lines: value.lines.map(visible)};
+    return {
+        format: value.format, title: visible(value.title ?? "").slice(0, 300), lines: value.lines.map(visible),
+        isObject: Boolean(value.name) || head === "k8s:enc:", managers: value.managers ?? [],
+    };
 }
 
 function dump(bytes) {
@@ -48,7 +52,8 @@ function jsonValue(text) {
         return opens || token === "," ? token + newLine() : token === ":" ? ": " : token.trim();
     });
     const title = kind && metadata?.name ? `${kind} ${metadata.name}` : "";
-    return {format: "JSON", title, lines: indented.split("\n")};
+    const managers = attempt(() => metadata.managedFields.map(entry => manager(entry.manager, entry.time)));
+    return {format: "JSON", title, name: metadata?.name, managers, lines: indented.split("\n")};
 }
 
 /** Reads a protobuf message as a map from field numbers to lists of integers or bytes. Throws if malformed. */
@@ -86,7 +91,12 @@ const at = (bytes, ...path) =>
 function kubernetesObject(envelope) {
     const [version, kind, name] = [[1, 1], [1, 2], [2, 1, 1]].map(path => asText(at(envelope, ...path)));
     const lines = messageLines(at(envelope, 2), [`${version}.${kind}`, UNKNOWN_KIND].find(messageFields), 0);
-    return {format: "protobuf", title: `${kind} ${name}`, lines: [`apiVersion: ${version}`, `kind: ${kind}`, ...lines]};
+    lines.unshift(`apiVersion: ${version}`, `kind: ${kind}`);
+
+    // Source: ObjectMeta (17 managedFields) and ManagedFieldsEntry (1 manager, 4 time) in apimachinery.
+    const managers = attempt(() => fields(at(envelope, 2, 1)).get(17).map(
+        entry => manager(scalar(at(entry, 1)), Number(at(entry, 4, 1)) * 1e3)));
+    return {format: "protobuf", title: `${kind} ${name}`, name, managers, lines};
 }
 
 function messageLines(bytes, messageType, depth) {

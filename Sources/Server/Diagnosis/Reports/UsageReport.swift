@@ -102,16 +102,20 @@ package struct VersionRow: Report {
     package var revision = 0
     /// The key's version after the change; 0 for a deletion.
     package var version = 0
+    /// The newest revision at which the key is known to have this version. A compaction reaches it last.
+    package var lastRevision = 0
 
     package init() {}
 
-    package init(revision: Int, version: Int) {
+    package init(revision: Int, version: Int, lastRevision: Int) {
         self.revision = revision
         self.version = version
+        self.lastRevision = lastRevision
     }
 
     package mutating func list(_ field: inout ReportFields) {
         field("revision", &revision)
         field("version", &version)
+        field("lastRevision", &lastRevision)
     }
 }

@@ -57,7 +57,7 @@ package final class VersionScan: StoreScan {
     }
 
     private func add(_ changed: Int64, version: Int64) {
-        history.versions.append(VersionRow(revision: Int(changed), version: Int(version)))
+        history.versions.append(VersionRow(revision: Int(changed), version: Int(version), lastRevision: Int(revision)))
         revision = changed - 1
     }
 }
