@@ -47,12 +47,15 @@ package struct HostPlan: Equatable, Sendable {
         return steps[earliest...].firstIndex { $0.effect == .verifies } ?? steps.endIndex
     }
 
-    /// The steps in words, with those of the second half of `join` and `restore`.
-    package func texts(on layout: HostLayout) -> [String] {
+    /// The steps, with those of the second half of `join` and `restore`.
+    var foreseenSteps: [Step] {
         steps.flatMap { step -> [Step] in
             if case .setUp(_, let expected) = step, !expected.isEmpty { expected } else { [step] }
-        }.compactMap { $0.text(on: layout) }
+        }
     }
+
+    /// The foreseen steps in words.
+    package func texts(on layout: HostLayout) -> [String] { foreseenSteps.compactMap { $0.text(on: layout) } }
 
     /// Adds a line to the summary.
     mutating func tell(_ topic: String, _ text: String) { summary.append(Line(topic, text)) }

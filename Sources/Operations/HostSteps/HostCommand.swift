@@ -47,6 +47,7 @@ package struct HostCommand {
         let host = try await HostInspector.facts(
             directories: [request.backupLocation, request.key?.settings[Settings.location]],
             key: request.key, readsStoppedStore: true)
+        HostOutput.note { $0.host = host }
 
         // A plain `setup` finishes an interrupted `join`.
         if let join = PendingJoin(on: host), request == SetupRequest() {
@@ -74,6 +75,7 @@ package struct HostCommand {
         var host = try await HostInspector.facts()
         host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         if isStoreOnly || name != nil { await StoreInspector.addReleases(to: &host) }
+        HostOutput.note { $0.host = host }
 
         let plan = try HostPlan.invite(
             replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
@@ -90,7 +92,10 @@ package struct HostCommand {
     private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
         var host = try await HostInspector.facts(directories: [invitation.settings[Settings.location]])
         host.responding = HostNetwork.responding(invitation.peerURLs)
+        host.membersOfInviter = await InvitingCluster.remainingMembers(of: invitation, on: host)
         try HostInspector.addFiles(of: invitation.server, to: &host)
+        HostOutput.note { $0.host = host }
+
         try await execute(try HostPlan.join(invitation, request, on: host), on: host)
     }
 
@@ -171,7 +176,9 @@ package struct HostCommand {
     private func execute(_ plan: HostPlan, on host: HostFacts) async throws {
         host.installation.warning?.print()
         Self.show(plan.summary)
+        HostOutput.note { $0.risks = plan.risks(on: host) }
         guard !isDryRun else {
+            HostOutput.note { $0.hasChanged = plan.changesAnything(on: host) }
             let texts = plan.texts(on: host.layout)
             for text in ["The steps:"] + texts.map({ "  " + $0 }) { Line("", text).print() }
             return
@@ -191,9 +198,19 @@ package struct HostCommand {
         unlink(HostPath.oneTimeSettings)
 
         let runner = StepRunner(on: host)
+        HostOutput.note { $0.hasChanged = plan.changesAnything(on: host) }
         do { try await runner.run(plan) } catch {
-            throw CommandError.failure((["\(error)"] + (await Self.aftermath(of: runner))).joined(separator: "\n"))
+            let lines = ["\(error)"] + (await Self.aftermath(of: runner))
+            await Self.reportNewState()
+            throw CommandError.failure(lines.joined(separator: "\n"))
         }
+        await Self.reportNewState()
+    }
+
+    private static func reportNewState() async {
+        guard HostOutput.isJSON else { return }
+        let host = try? await HostInspector.facts()
+        HostOutput.note { $0.host = host }
     }
 
     private static func show(_ summary: [Line]) {
@@ -204,6 +221,8 @@ package struct HostCommand {
 
     /// Rolls the changes back, if that is still possible. Returns the lines that describe the host's resulting state.
     private static func aftermath(of runner: StepRunner) async -> [String] {
+        if runner.rollback?.isEmpty == true { HostOutput.note { $0.hasChanged = false } }
+
         var lines: [String] = []
         if let rollback = runner.rollback, !rollback.isEmpty {
             do {
@@ -227,13 +246,5 @@ package struct HostCommand {
 
         if line.isEmpty || isatty(0) == 0 { Output.error("") }
         return line.isEmpty ? nil : ["y", "yes"].contains(String(decoding: line, as: UTF8.self).trimmed.lowercased())
-    }
-}
-
-extension Line {
-    func print() {
-        Output.write(
-            text: description.split(separator: "\n").map { TerminalText.line(String($0)) }.joined(separator: "\n")
-                + "\n")
     }
 }

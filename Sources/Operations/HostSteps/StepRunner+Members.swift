@@ -54,8 +54,11 @@ extension StepRunner {
         }
 
         let time = GoDuration.seconds(seconds)
-        Line("", "Install Martlet on the new host, and run this there within \(time). It works once:").print()
-        Line("", "martletctl join \(invitation.code)").print()
+        let lines: [String] = [
+            "Install Martlet on the new host, and run this there within \(time). It works once:",
+            "martletctl join \(invitation.code)",
+        ]
+        HostOutput.hand(out: invitation.code, instructions: lines)
     }
 
     func inviteStoreOnly(replacing replaced: UInt64?, seconds: Int64) async throws {
@@ -71,7 +74,7 @@ extension StepRunner {
                 + "martlet:/var/lib/etcd --publish 2379-2380:2379-2380 --ulimit memlock=268435456 "
                 + "martlet:\(Release.version) martlet --store-only ADDRESS --join \(invitation.code)",
         ]
-        for line in lines { Line("", line).print() }
+        HostOutput.hand(out: invitation.code, instructions: lines)
     }
 
     /// Adds the fields that every join code has: its ID, its expiry, the members that stay, and the join token.

@@ -6,6 +6,7 @@ extension HostPlan {
     package static func join(
         _ invitation: Invitation, _ request: SetupRequest, on host: HostFacts
     ) throws(PlanRefusal) -> HostPlan {
+        if let plan = keepMembership(invitation, request, on: host) { return plan }
         if invitation.isStoreOnly { return try joinStoreOnly(invitation, request, on: host) }
 
         try host.checkHandMadeSettings(as: .server)
@@ -28,6 +29,29 @@ extension HostPlan {
         case .joining(invitation.id): return try enrol(invitation, request, isResumed: true, on: host)
         default: return try enrol(invitation, request, isResumed: false, on: host)
         }
+    }
+
+    /// Returns the plan for a host that another code has already made the working member that this one asks for.
+    private static func keepMembership(_ invitation: Invitation, _ request: SetupRequest, on host: HostFacts)
+        -> HostPlan?
+    {
+        guard let store = host.store, let own = store.own, host.record?.invitation != invitation.id else { return nil }
+
+        let isFinished = host.state.isSetUp && host.state.progress.isSettled
+        let isWorking = store.contents != nil && !own.isLearner && host.hasOwnSettings
+        let isListed = host.membersOfInviter?.contains(own.id) == true
+        guard isFinished, isWorking, isListed else { return nil }
+
+        let hasRole = own.isStoreOnly == invitation.isStoreOnly
+        let hasName = request.name == nil || request.name == own.name
+        let hasAddress = request.address == nil || request.address == MemberURL.host(of: own.peerURL)
+        let isUsedByK3s = own.isStoreOnly || !host.hasK3sOwnData
+        guard hasRole, hasName, hasAddress, isUsedByK3s else { return nil }
+
+        let text = "\(own.title) is already a member of this cluster. Nothing was changed, and the code was not used"
+        var plan = HostPlan()
+        plan.steps = [.report(Line("store", text))]
+        return plan
     }
 
     /// - Parameter isResumed: True if the old data is moved aside already, and the members may have admitted this host.

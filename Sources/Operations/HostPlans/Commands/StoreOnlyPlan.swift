@@ -133,7 +133,7 @@ extension HostPlan {
             throw PlanRefusal("a join was interrupted: repeat `martletctl join`, with a new join code if necessary")
         }
         guard request.backupLocation == nil, request.key == nil, request.electionTimers == nil,
-            request.startsAfresh == nil, request.leases == nil
+            request.startsAfresh == nil, request.leases == nil, request.k3sToken == nil
         else {
             throw PlanRefusal(
                 "this host is a store-only member, without backups or k3s. Run this command on the servers. To make "

@@ -45,6 +45,8 @@ package struct HostFacts: Sendable {
     package var directories: [String: DirectoryFacts] = [:]
     /// The peer URLs of other members at which something listens.
     package var responding: Set<String> = []
+    /// For `join`: the members that stay in the inviting cluster. Nil unless that cluster has this member's CA.
+    package var membersOfInviter: Set<UInt64>?
     /// The ports that Martlet needs and on which another process listens.
     package var takenPorts: [Int] = []
     package var hasSQLiteLibrary = true

@@ -124,12 +124,19 @@ struct SetupCommand: AsyncParsableCommand {
             """, valueName: "disk|memory"), completion: .list(LeaseStorage.allCases.map(\.rawValue)))
     var leases: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "The token that k3s will get later; - for standard input. It must match an existing cluster's.",
+            valueName: "file"), completion: .file())
+    var k3sTokenFile: String?
+
     @OptionGroup var elections: ElectionOption
     @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var consent: ConsentOptions
+    @OptionGroup var script: ScriptOptions
 
     func run() async throws {
-        try await consent.run { command in
+        try await script.run(consent) { command in
             var request = SetupRequest()
             request.backupLocation = try backupTo.map { try backupLocation($0) }
             request.notifyURL = notify
@@ -138,6 +145,7 @@ struct SetupCommand: AsyncParsableCommand {
             request.address = network.address
             request.key = try key.map(HostCommand.readKey)
             request.keyPath = key
+            request.k3sToken = try k3sTokenFile.map { try ScriptOptions.secret(in: $0, flag: "--k3s-token-file") }
             request.movedMembers = moved?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed) ?? []
             request.startsAfresh = afresh
             request.leases = leases
@@ -173,11 +181,12 @@ struct InviteCommand: AsyncParsableCommand {
     @OptionGroup var elections: ElectionOption
     @OptionGroup var network: AddressOption
     @OptionGroup var consent: ConsentOptions
+    @OptionGroup var script: ScriptOptions
 
     func run() async throws {
         let seconds = ttl.nanoseconds / 1_000_000_000
         guard seconds > 0 else { throw CommandError.badArguments("--ttl must be at least 1s") }
-        try await consent.run {
+        try await script.run(consent) {
             try await $0.invite(
                 replacing: replace, address: network.address, seconds: seconds,
                 electionTimers: elections.electionTimers, isStoreOnly: storeOnly)
@@ -190,11 +199,17 @@ struct JoinCommand: AsyncParsableCommand {
         commandName: "join", abstract: "Make this host a member, with the join code from `invite`",
         discussion: """
             The host gets the cluster's data, k3s' token and shared settings, and the settings for backups and \
-            notifications. Its existing data is moved aside. The command returns when the member votes.
+            notifications. Its existing data is moved aside. The command returns when the member votes. On a working \
+            member of that cluster, it changes nothing.
             """)
 
     @Argument(help: "The join code that `martletctl invite` printed.")
-    var code: String
+    var code: String?
+
+    @Option(
+        help: ArgumentHelp("Read the join code from this file; - for standard input.", valueName: "file"),
+        completion: .file())
+    var codeFile: String?
 
     @Option(help: "The member's name. Defaults to the hostname.")
     var name: String?
@@ -202,13 +217,23 @@ struct JoinCommand: AsyncParsableCommand {
     @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var network: AddressOption
     @OptionGroup var consent: ConsentOptions
+    @OptionGroup var script: ScriptOptions
+
+    func validate() throws {
+        if code == nil, codeFile == nil { throw ValidationError("Missing expected argument '<code>'") }
+        if code != nil, codeFile != nil { throw ValidationError("give either a join code or --code-file") }
+    }
 
     func run() async throws {
         var request = SetupRequest()
         request.keepsK3sSettings = k3s.keeps
         request.name = name
         request.address = network.address
-        try await consent.run { try await $0.join(code: code, request) }
+
+        try await script.run(consent) { command in
+            let codeInFile = try codeFile.map { try ScriptOptions.secret(in: $0, flag: "--code-file") }
+            try await command.join(code: codeInFile ?? code ?? "", request)
+        }
     }
 }
 

@@ -16,6 +16,8 @@ package struct SetupRequest: Equatable, Sendable {
     package var key: RecoveryFile?
     /// The file from which `key` was read.
     package var keyPath: String?
+    /// The token that k3s has or will get. Like a hand-made one, it must match existing data.
+    package var k3sToken: String?
     /// True to replace the store's data by k3s' own (`--afresh`), and false for the opposite (`--no-afresh`).
     package var startsAfresh: Bool?
     /// True if this host keeps its k3s settings where they differ from the cluster's.
@@ -58,8 +60,14 @@ struct Secrets {
                     + "or the recovery file of another member, with --key FILE")
         }
 
-        let token = Self.token(inherited: inherited, situation: situation, on: host)
+        let given = try Self.secret(ofGivenToken: request.k3sToken)
+        let token = Self.token(given: given, inherited: inherited, situation: situation, on: host)
         try host.checkHandMadeToken(against: token)
+        guard given == nil || given == token else {
+            throw PlanRefusal(
+                "the given k3s token differs from this cluster's, and k3s would not start with it. Give the token "
+                    + "from k3s' settings or from \(host.layout.k3sServer)/token, or none")
+        }
         file.k3sToken = token
         file.earlierK3sTokens = known.flatMap(\.k3sTokens).distinct.filter { $0 != token }
 
@@ -70,10 +78,22 @@ struct Secrets {
         file.heartbeatURL = url(request.heartbeatURL, inherited?.heartbeatURL, host.record?.heartbeatURL)
     }
 
+    private static func secret(ofGivenToken text: String?) throws(PlanRefusal) -> String? {
+        guard let text else { return nil }
+
+        let secret = HostRecord.secret(ofK3sToken: text).trimmed
+        guard !secret.isEmpty, text.split(whereSeparator: \.isNewline).count == 1 else {
+            throw PlanRefusal("the k3s token must be one line, and not empty")
+        }
+        return secret
+    }
+
     /// Returns the token that k3s should use. It is empty if the store's data needs a token that this host does not
     /// know.
-    private static func token(inherited: RecoveryFile?, situation: HostSituation, on host: HostFacts) -> String {
-        let handMade = host.k3s.handMadeSecret
+    private static func token(
+        given: String?, inherited: RecoveryFile?, situation: HostSituation, on host: HostFacts
+    ) -> String {
+        let handMade = host.k3s.handMadeSecret ?? given
         let recorded = host.record?.k3sToken
 
         // The candidates are in order of preference.
