@@ -4,7 +4,7 @@ PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev l
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
 TEST_PACKAGES  := etcd-client nghttp2-client openssl python3-pip python3-yaml curl iproute2 procps age sqlite3 \
     libfaketime strace
-HOST_PACKAGES  := mmdebstrap systemd-container
+HOST_PACKAGES  := mmdebstrap systemd-container openssh-client
 REFERENCE      := .build/reference
 
 # There are three builds. Each has one directory and one set of flags, so no command makes another compile again.

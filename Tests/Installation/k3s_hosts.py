@@ -89,7 +89,7 @@ class K3sHost(Host):
     """A machine with the package, and with the folder `nas` at /mnt/nas."""
 
     def __init__(self, case: Case, name: str, nas: Path, before_package: str = "", options: str = "",
-                 system: str = "debian") -> None:
+                 system: str = "debian", has_package: bool = True) -> None:
         super().__init__(case, name, options=f"--bind {nas}:/mnt/nas {options}", system=system)
         self.case = case
         self.profile = "export HOME=/root"
@@ -110,7 +110,8 @@ class K3sHost(Host):
         (self.home / "writer").write_text(WRITER.format(pause=2 if REAL_K3S else 0.5))
         (self.home / "acknowledged").touch()
         (self.root / "etc/systemd/system/writer.service").write_text(WRITER_UNIT)
-        self.run(f"{before_package}\napt-get install -y ./martlet_*.deb")
+        if has_package:
+            self.run(f"{before_package}\napt-get install -y ./martlet_*.deb")
 
     def copy_k3s(self) -> None:
         program = self.root / "usr/bin/k3s"

@@ -13,7 +13,7 @@ class Manuals(Case):
         names = ["backups", "full-store", "k3s-upgrade", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
-        guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "helm", "install"]]
+        guides += [f"docs/getting-started/{name}.md" for name in ["ansible", "api-server", "helm", "install"]]
         guides += [f"docs/reference/{name}.md" for name in ["backups-by-hand", "certificates"]]
         untested = [(path, heading) for path in ["README.md", "docs/reference/objects.md", *guides]
                     for heading, commands in sections(path).items()

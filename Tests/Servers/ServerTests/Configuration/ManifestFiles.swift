@@ -10,13 +10,14 @@ enum ManifestFiles {
     static let root = Repository.path("manifests")
 
     /// The paths of all files, relative to the directory. The chart is left out, because only Helm can read its
-    /// templates. `Tests/Installation/test_chart.py` checks it.
+    /// templates. `Tests/Installation/test_chart.py` checks it. Likewise, ansible-lint checks the collection.
     static func all() throws -> [String] {
         let names = FileManager.default.enumerator(atPath: root)?.compactMap { $0 as? String } ?? []
         let files = names.filter { name in
             var isFolder: ObjCBool = false
             let exists = FileManager.default.fileExists(atPath: root + "/" + name, isDirectory: &isFolder)
-            return exists && !isFolder.boolValue && !name.hasPrefix("deploy/helm/")
+            let hasOwnTool = name.hasPrefix("deploy/helm/") || name.hasPrefix("deploy/ansible/")
+            return exists && !isFolder.boolValue && !hasOwnTool
         }
 
         if files.count < 15 { throw TestFailure("the manifests are not at \(root)") }
