@@ -40,13 +40,13 @@ import Testing
         let rig = Rig()
         func chains() -> Int { Set(rig.files.map(\.name.chain)).count }
         rig.start()
-        rig.run(seconds: 3000)
+        rig.run(seconds: 2600)
 
-        // An incremental file loses its last byte.
+        // An incremental file loses its last byte. The audit is due before the hourly snapshot could heal the chain.
         rig.files[100].sizeBytes = 599
+        #expect(chains() == 1)
         rig.run(seconds: 900, isWriting: isWriting)
-        // The hourly snapshot may have healed the chain before the audit.
-        #expect(chains() == 2 || rig.snapshotCount == 2)
+        #expect(chains() == 2)
 
         rig.files = []
         rig.run(seconds: isWriting ? 10 : 120, isWriting: isWriting)

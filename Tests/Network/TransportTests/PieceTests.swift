@@ -100,7 +100,6 @@ struct PieceTests {
 
         #expect(table.hasService("package.Service3"))
         #expect(!table.hasService("package.Service9"))
-        #expect(UnsafeRawBufferPointer(start: nil, count: 0).isEmpty)
         #expect(table.find(.init(start: nil, count: 0)) == nil)
     }
 
