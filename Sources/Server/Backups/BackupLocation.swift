@@ -95,8 +95,8 @@ package struct LocationSettings: Sendable {
     package var s3UsesVirtualHost = false
     /// The directories of the store and of its log. Backups on the same disk leave room for them.
     package var sparedDirectories: [String] = []
-    /// The kubelet evicts its pods when less than this percentage of its disk is free. The default is that of k3s.
-    package var freePercent = 5
+    /// The kubelet evicts its pods when less than this percentage of its disk is free; nil for k3s' limits.
+    package var freePercent: Int?
 
     package init() {}
 
@@ -152,7 +152,7 @@ struct BackupDirectory: BackupLocation {
     let path: String
     let isCreated: Bool
     let sparedDirectories: [String]
-    var freePercent = 0
+    var freePercent: Int? = 0
     private let files = SystemFileSystem()
 
     func names() throws -> [String] {
@@ -208,13 +208,14 @@ struct BackupDirectory: BackupLocation {
         guard unitBytes > 0, unitCount > 0, unitCount < Int.max / 4 / unitBytes else { return nil }
 
         let diskBytes = unitCount * unitBytes
-        var room = LocationRoom(freeBytes: min(unitCount, Int(clamping: disk.f_bavail)) * unitBytes)
+        var room = LocationRoom(
+            freeBytes: min(unitCount, Int(clamping: disk.f_bavail)) * unitBytes, diskBytes: diskBytes)
         room.blockBytes = min(unitBytes, Self.blockBytesMax)
 
         let isOnStoreDisk = sharesDisk(withAnyOf: sparedDirectories)
         if isOnStoreDisk { room.reserveBytes = min(Self.reserveBytesMax, diskBytes / 4) }
         if isOnStoreDisk || sharesDisk(withAnyOf: Self.kubeletDirectories) {
-            room.sparePods(percent: freePercent, ofDiskBytes: diskBytes)
+            room.sparePods(percent: freePercent)
         }
         return room
     }

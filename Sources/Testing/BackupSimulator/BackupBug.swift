@@ -7,6 +7,9 @@ package enum BackupBug: String, CaseIterable, Sendable {
     case ignoreSettings = "backup-ignore-settings"
     case keepEnded = "backup-keep-ended"
     case ignoreRoom = "backup-ignore-room"
+    case thinSmall = "backup-thin-small"
+    case ignoreImages = "backup-ignore-images"
+    case fillAtStop = "backup-fill-at-stop"
 
     /// The tests require that one of the seeds from 1 to this number finds each bug.
     package static let seedsMax: UInt64 = 150
@@ -20,6 +23,9 @@ package enum BackupBug: String, CaseIterable, Sendable {
         case .ignoreSettings: "removes backups that another member's settings keep"
         case .keepEnded: "keeps all backups of an ended history, until the location is full"
         case .ignoreRoom: "lets the backups of a looping writer fill the disk"
+        case .thinSmall: "thins a small history when other files fill the disk"
+        case .ignoreImages: "lets a large history take the disk below 15 % free"
+        case .fillAtStop: "sends the last changes into the room for a snapshot"
         }
     }
 
@@ -30,6 +36,9 @@ package enum BackupBug: String, CaseIterable, Sendable {
         case .endAncestors, .ignoreSettings: "removal"
         case .keepEnded: "room"
         case .ignoreRoom: "loop"
+        case .thinSmall: "history"
+        case .ignoreImages: "images"
+        case .fillAtStop: "resume"
         }
     }
 }

@@ -62,6 +62,10 @@ extension BackupChecker {
             }
         }
 
+        if let disk = location.disk, (1..<process.schedule.rule.counts.newest).contains(later.count) {
+            return try checkThinning(of: name, on: disk, by: member, process)
+        }
+
         // When room is short, a later snapshot replaces incremental files, and the snapshots of the same process.
         let mayGiveWay = name.kind == .changes || process.written.contains(name.text)
         if process.isShortOfRoom, name.history == cluster.history, name.chain != nil, mayGiveWay, !later.isEmpty {
@@ -97,6 +101,9 @@ extension BackupChecker {
 
     /// Checks that a member whose writes fail for lack of space does not keep needless files for too long.
     func checkRoom(for member: SimulatedMember, refusedSince: Int) throws(BackupViolation) {
+        // On a shared disk, `checkResumption` applies.
+        guard location.disk == nil else { return }
+
         let isHealthy = location.faults.isEmpty && member.cluster.connected.count == member.cluster.members.count
         guard isHealthy, world.now - max(refusedSince, world.disturbedAt) > Self.roomPatience(world) else { return }
 

@@ -7,6 +7,7 @@ import MartletPrimitives
 /// 2. `removal`: nothing is removed that the remover could not prove superseded.
 /// 3. `room`: a location does not stay full if it has room for what must be kept, and for one snapshot more.
 /// 4. `loop`: the backups of a looping writer neither fill a directory, nor reach the kubelet's limit.
+/// 5. `history`, `images` and `resume`: see `BackupChecker+Neighbour.swift`.
 struct BackupChecker {
     /// The newest state that the location restores.
     struct Restorable {
@@ -112,7 +113,7 @@ struct BackupChecker {
     }
 
     /// The first write that the member has applied and that the location cannot restore; nil if there is none.
-    private func firstLostWrite(of member: SimulatedMember, _ process: SimulatedProcess) -> LogIndex? {
+    func firstLostWrite(of member: SimulatedMember, _ process: SimulatedProcess) -> LogIndex? {
         let log = member.cluster.log
         var index = max(restorable(by: member, process).index, LogIndex(1))
         let revision = log[index].revision

@@ -53,7 +53,8 @@ extension BackupSimulation {
             isBucket: options.isBucket)
         let errors = options.hasWrongClocks ? [0, 0, 1000 - now / 1000, -30 * 86_400, 900 * 86_400] : [0]
         let process = SimulatedProcess(
-            number: processCount, schedule: schedule, backlog: ChangeBacklog(bytesMax: 12_000), startTime: now,
+            number: processCount, schedule: schedule, backlog: ChangeBacklog(bytesMax: SimulatedProcess.backlogBytes),
+            startTime: now,
             clockErrorSeconds: pick(errors) ?? 0)
 
         member.process = process
@@ -83,7 +84,7 @@ extension BackupSimulation {
 
         // An interrupted write leaves a partial file in a directory, but not in a bucket.
         for lane in BackupLane.allCases {
-            guard !options.isBucket, location.usedBytes < location.capacityBytes,
+            guard !options.isBucket, location.fits(1),
                 let name = process.lanes[lane]?.writing
             else { continue }
             location.put(SimulatedLocation.Stored(file: BackupFile(name, sizeBytes: 1, isPart: true)))

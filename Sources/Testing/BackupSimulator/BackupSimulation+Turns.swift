@@ -77,6 +77,7 @@ extension BackupSimulation {
 
         check { () throws(BackupViolation) in try BackupChecker(self).checkStep(of: member, process) }
         perform(step.action, lane, member, process)
+        if location.disk != nil { interruptSometimes(member, during: step.action) }
     }
 
     private func note(_ notice: BackupNotice, _ member: SimulatedMember, _ process: SimulatedProcess) {
@@ -88,6 +89,7 @@ extension BackupSimulation {
         case .leftChain(let reason):
             process.chainTerm = nil
             count(reason)
+        case .snapshotFailed: process.failureTime = now
         case .saved: count("snapshots saved")
         case .endedHistoryLivesOn: count("ended histories that live on")
         case .awaitsSettings: count("waits for a member's settings")
@@ -106,6 +108,7 @@ extension BackupSimulation {
         case .wait(let milliseconds):
             let isRaised = process.lanes[lane]?.isRaised == true
             process.lanes[lane]?.isRaised = false
+            process.lanes[lane]?.usage = nil
             finish(lane, of: member, after: isRaised ? 1 : max(1, milliseconds)) { .woke }
             process.lanes[lane]?.isWaiting = !isRaised
         case .end:
@@ -128,6 +131,7 @@ extension BackupSimulation {
             check { () throws(BackupViolation) in try BackupChecker(self).checkContents(batches, name, of: member) }
             process.lanes[lane]?.writing = name
             let bytes = batches.flatMap(\.entries).reduce(100) { $0 + 20 + $1.payload.count }
+            check { () throws(BackupViolation) in try BackupChecker(self).checkSending(bytes, by: member, process) }
             access(lane, member) { [self] in write(name, bytes: bytes, lane, member, process) }
         case .writeImage(let name):
             process.lanes[lane]?.writing = name
@@ -190,10 +194,15 @@ extension BackupSimulation {
     }
 
     private func measure(_ lane: BackupLane, _ process: SimulatedProcess) -> BackupEvent {
+        if location.disk != nil { process.lanes[lane]?.usage = location.usage(extras: process.extras) }
         if bug == .ignoreRoom { return .measured(nil) }
+        if bug == .fillAtStop, process.isStopping { return .measured(nil) }
+
+        var room = location.room
+        if bug == .thinSmall { room.smallBytes = 0 }
+        if bug == .ignoreImages { room.imageBytes = 0 }
 
         // A snapshot and a whole backlog together are smaller than three snapshots.
-        let room = location.room
         let ampleBytes = room.evictionBytes + room.marginBytes + 3 * SimulatedLocation.snapshotBytes
         if lane == .snapshots { process.isShortOfRoom = room.freeBytes < ampleBytes }
         return .measured(room)
@@ -205,7 +214,7 @@ extension BackupSimulation {
         check { () throws(BackupViolation) in try BackupChecker(self).checkLoop(writing: bytes, by: member) }
 
         let receipt = BackupReceipt(name: name, sizeBytes: bytes, sha256: [])
-        guard location.usedBytes + bytes <= location.capacityBytes else {
+        guard location.fits(bytes) else {
             count("writes without room")
             let since = process.lanes[lane]?.refusedSince ?? now
             process.lanes[lane]?.refusedSince = since
@@ -227,6 +236,7 @@ extension BackupSimulation {
             process.seen = process.seen.filter { $0 != name } + [name]
             process.unverified.insert(name.text)
             process.written.insert(name.text)
+            noteSchedule(of: name, process)
         }
 
         guard location.faults.contains(.losesResponses) else { return .written(receipt) }

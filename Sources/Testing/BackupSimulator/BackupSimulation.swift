@@ -6,8 +6,9 @@
 // ends, so other members act in between. `BackupChecker` judges after every step.
 //
 // Phases: first the mishaps happen (`BackupSimulation+Mishaps.swift`). A time without faults follows, in which the
-// location may be nearly full. Then the location gets unlimited space, and then no leader may lag. At the end,
-// a writer loops while a directory has little space, and the backups must keep up.
+// location may be nearly full. Then the location gets unlimited space, and then no leader may lag. Next, a writer
+// loops while a directory has little space, and the backups must keep up. At the end, a new cluster shares its disk
+// with a neighbour (`BackupSimulation+Neighbour.swift`).
 //
 // Invariants: this code reads no clock and no random generator without a seed, and no event depends on the order of a
 // dictionary or a set.
@@ -17,7 +18,7 @@ import MartletBackupCore
 import MartletPrimitives
 
 package struct BackupViolation: Error, CustomStringConvertible, Sendable {
-    /// `lag`, `removal`, `room`, `loop`, `contents` or `liveness`.
+    /// `lag`, `removal`, `room`, `loop`, `history`, `images`, `resume`, `contents` or `liveness`.
     package let checker: String
     let message: String
 
@@ -140,7 +141,10 @@ package final class BackupSimulation {
         location.capacityBytes = .max
         pass(milliseconds: 150_000)
         check { () throws(BackupViolation) in try BackupChecker(self).checkLiveness() }
-        if !options.isBucket, options.changesMilliseconds > 0 { runLoop() }
+        if !options.isBucket, options.changesMilliseconds > 0 {
+            runLoop()
+            runNeighbour()
+        }
 
         let report = BackupSimulationReport(
             seed: seed, violation: violation, steps: steps, counters: counters, options: "\(options)",
@@ -173,7 +177,7 @@ package final class BackupSimulation {
         }
     }
 
-    private func pass(milliseconds: Int) {
+    func pass(milliseconds: Int) {
         let end = now + milliseconds
         while violation == nil, let job = jobs.min, job.time <= end {
             _ = jobs.popMin()

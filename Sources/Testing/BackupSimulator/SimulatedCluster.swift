@@ -132,7 +132,11 @@ final class SimulatedProcess {
         var writing: BackupName?
         /// The time since which the location has had no room for this lane's files.
         var refusedSince: Int?
+        /// The shared disk at the lane's last measurement; nil if the lane has not measured it in this round.
+        var usage: SharedDisk.Usage?
     }
+
+    static let backlogBytes = 12_000
 
     let number: Int
     let schedule: BackupSchedule
@@ -161,6 +165,12 @@ final class SimulatedProcess {
     var unverified: Set<String> = []
     /// The names of all snapshots that the process has written.
     var written: Set<String> = []
+    /// The names of those that were early, or that followed a large history. Only a shared disk needs them.
+    var extras: Set<String> = []
+    /// The time at which the last of those snapshots was written.
+    var snapshotTime = 0
+    /// The time at which a snapshot last failed.
+    var failureTime = 0
     /// True if the snapshot lane's last measurement showed little room.
     var isShortOfRoom = false
     var debt: SimulatedMember.Debt?

@@ -24,6 +24,8 @@ final class SimulatedLocation {
     var capacityBytes = Int.max
     /// The kubelet evicts its pods when less than this is free.
     var evictionBytes = 0
+    /// Replaces the capacity and that limit in the last phase.
+    var disk: SharedDisk?
     var faults: Set<Fault> = []
     /// The time that the manual allows a member to notice damage.
     private let noticeMilliseconds: Int
@@ -51,11 +53,27 @@ final class SimulatedLocation {
     var usedBytes: Int { files.reduce(0) { $0 + $1.sizeBytes } }
 
     var room: LocationRoom {
-        var room = LocationRoom(freeBytes: max(0, min(capacityBytes, 1 << 40) - usedBytes))
+        if let disk { return disk.room(beside: files) }
+
+        let diskBytes = min(capacityBytes, 1 << 40)
+        var room = LocationRoom(freeBytes: max(0, diskBytes - usedBytes), diskBytes: diskBytes)
         room.evictionBytes = evictionBytes
         room.marginBytes = evictionBytes / 2
         room.smallBytes = Self.snapshotBytes / 2
         return room
+    }
+
+    func fits(_ bytes: Int) -> Bool {
+        guard let disk else { return usedBytes + bytes <= capacityBytes }
+        return room.freeBytes - SharedDisk.wholeBlocks(bytes) >= disk.reserveBytes
+    }
+
+    func usage(extras: Set<String>) -> SharedDisk.Usage {
+        let whole = files.filter { !$0.file.isPart }
+        return SharedDisk.Usage(
+            freeBytes: room.freeBytes,
+            incrementalBytes: SharedDisk.bytes(of: whole.filter { $0.name.kind == .changes }),
+            extraBytes: SharedDisk.bytes(of: whole.filter { extras.contains($0.name.text) }))
     }
 
     /// Notes that files were lost or spoiled without their writer's knowledge.

@@ -59,7 +59,8 @@ final class Rig {
 
     var room: LocationRoom? {
         guard var room = disk else { return nil }
-        room.freeBytes -= files.reduce(0) { $0 + ($1.sizeBytes ?? 0) }
+        let blockBytes = room.blockBytes
+        room.freeBytes -= files.reduce(0) { $0 + (($1.sizeBytes ?? 0) + blockBytes - 1) / blockBytes * blockBytes }
         return room
     }
 
@@ -69,6 +70,14 @@ final class Rig {
         backlog.begin(after: last)
         turn = BackupTurn(schedule, member, backlog: backlog, peersNote: peersNote, lagNote: lagNote)
         due = [:]
+    }
+
+    /// Stops the process cleanly, and begins the next.
+    func restart() {
+        member.isStopping = true
+        for lane in BackupLane.allCases { runRound(lane) }
+        member.isStopping = false
+        start()
     }
 
     /// Lets time pass in steps of one interval.
@@ -105,6 +114,7 @@ final class Rig {
             lagNote = step.effects.lagNote ?? lagNote
             if step.effects.wakesOtherLane { due[lane.other] = 0 }
 
+            if case .end = step.action { return }
             if case .wait(let milliseconds) = step.action {
                 due[lane] = member.milliseconds + milliseconds
                 return

@@ -6,17 +6,19 @@ import Testing
 @Suite struct RoomTests {
     private static let reserveBytes = 500_000
     private static let evictionBytes = 2_000_000
+    private static let imageBytes = 6_000_000
 
     private let rig = Rig(snapshotSeconds: 600, keep: 4, isBucket: false)
 
     private var chains: [BackupChain] { BackupChain.group(rig.files.map(\.name)) }
     private var names: Set<String> { Set(rig.files.map(\.text)) }
 
-    private func start(freeBytes: Int, isOwnDisk: Bool = true) {
-        var disk = LocationRoom(freeBytes: freeBytes)
+    private func start(freeBytes: Int, isOwnDisk: Bool = true, percent: Int? = nil) {
+        var disk = LocationRoom(freeBytes: freeBytes, diskBytes: freeBytes)
         if isOwnDisk {
+            disk = LocationRoom(freeBytes: freeBytes, diskBytes: 20 * Self.evictionBytes)
             disk.reserveBytes = Self.reserveBytes
-            disk.sparePods(percent: 5, ofDiskBytes: 20 * Self.evictionBytes)
+            disk.sparePods(percent: percent)
             disk.smallBytes = 400_000
         }
         rig.disk = disk
@@ -62,7 +64,71 @@ import Testing
         }
     }
 
-    @Test(arguments: [400_000, 900_000, 1_500_000]) func compactionHealsWhereNoSnapshotFitted(freeBytes: Int) {
+    @Test func loopLeavesTheImagesAndOneSnapshotOfEachInterval() {
+        start(freeBytes: 7_200_000)
+
+        loop(seconds: 3000)
+
+        #expect(rig.lowestFreeBytes > Self.imageBytes)
+        #expect(rig.snapshotCount >= 4)
+        expectNewestStateWithoutDamage()
+    }
+
+    @Test(arguments: [(5_900_000, true), (4_000_000, false)])
+    func largeHistoryGivesWayByTheNextFileIfThatSavesTheImages(freeBytes: Int, givesWay: Bool) {
+        start(freeBytes: 20_000_000)
+        loop(seconds: 700)
+        let scheduled = chains.flatMap(\.snapshots).map(\.text)
+
+        leaveFree(freeBytes)
+        rig.run(seconds: 10)
+
+        #expect((rig.status.facts.thinned != nil) == givesWay)
+        #expect((rig.room?.freeBytes ?? 0 > Self.imageBytes) == givesWay)
+        #expect(names.isSuperset(of: scheduled))
+    }
+
+    @Test(arguments: [0, 5]) func explicitPercentageIsTheOnlyLimit(percent: Int) {
+        start(freeBytes: 7_200_000, percent: percent)
+
+        loop(seconds: 1500)
+
+        #expect(rig.lowestFreeBytes < Self.imageBytes)
+        #expect(rig.status.facts.thinned == nil)
+    }
+
+    @Test func smallHistoryOutlivesALogThatSlowlyFillsTheDisk() {
+        start(freeBytes: 9_000_000)
+        rig.run(seconds: 700)
+        let before = names
+
+        for freeBytes in stride(from: 700_000, to: 400_000, by: -5000) {
+            leaveFree(freeBytes)
+            rig.run(seconds: 10)
+        }
+        leaveFree(9_000_000)
+        rig.run(seconds: 10)
+
+        #expect(names.isSuperset(of: before))
+        expectNewestStateWithoutDamage()
+    }
+
+    @Test func ordinaryDayOnASmallCardIsSmall() {
+        #expect(LocationRoom(freeBytes: 0, diskBytes: 8 << 30).smallBytes > 8640 * 3 * 4096)
+    }
+
+    @Test func tinyFilesCountWithTheirWholeBlocks() {
+        start(freeBytes: 500_000, isOwnDisk: false)
+        rig.disk?.blockBytes = 16_384
+
+        for _ in 0..<100 {
+            rig.run(seconds: 10)
+            expectNewestStateWithoutDamage()
+        }
+    }
+
+    @Test(arguments: [400_000, 900_000, 1_500_000], [false, true])
+    func compactionHealsWhereNoSnapshotFitted(freeBytes: Int, restarts: Bool) {
         start(freeBytes: freeBytes, isOwnDisk: false)
         for _ in 0..<110 {
             loop(seconds: 10)
@@ -70,6 +136,11 @@ import Testing
             rig.member.historyBytes += 20_000
         }
         #expect(rig.lagSeconds > 0)
+
+        if restarts {
+            rig.restart()
+            loop(seconds: 300)
+        }
 
         rig.member.storeBytes -= rig.member.historyBytes
         rig.member.historyBytes = 0

@@ -14,7 +14,7 @@ import Testing
         let kinds = [
             "chains resumed", "files removed", "files of ended histories removed", "ended histories that live on",
             "writes without room", "forks noticed", "the backup location has lost backups", "mishap rehearsal",
-            "thinnings",
+            "thinnings", "interruptions beside a neighbour",
         ]
         for kind in kinds { #expect(counters[kind] ?? 0 > 0, "\(kind) never happened") }
     }

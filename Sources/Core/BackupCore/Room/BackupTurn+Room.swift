@@ -2,18 +2,27 @@ import MartletPrimitives
 
 /// What the two lanes share about the room in a directory.
 ///
-/// The lane of the changes measures the disk before each file. If room is short, it asks for a *relief*, and sends
-/// nothing until that is over, so that the room for a snapshot stays free. A relief is a round of the snapshot lane. It
-/// removes the expired files, saves and verifies a snapshot, and then removes what `Thinning` chooses.
+/// The lane of the changes measures the disk before each file. If `RoomBudget` names a limit, it asks for a *relief*,
+/// and sends nothing until that is over, so that the room for a snapshot stays free. A relief is a round of the
+/// snapshot lane. It removes the expired files, saves and verifies a snapshot, and then removes what `Thinning`
+/// chooses.
 struct RoomState: Sendable {
     /// The size of the file that waits for a relief; nil unless a relief is requested or under way.
     var waitingBytes: Int?
-    /// The end of the last relief; nil if there was enough room since, or if files have expired since.
+    /// The limit for which the last relief was requested; nil if no limit was in danger since, or if incremental files
+    /// were thinned since.
+    var reliefLimit: RoomLimit?
+    /// The end of the last relief; nil if files have expired since.
     var reliefMilliseconds: Int?
     var bytesSinceRelief = 0
     var storeBytesAtRelief = 0
-    /// The size of all incremental files of the member's history.
-    var incrementalBytes = 0
+    var history = HistorySizes()
+    /// The sizes of the incremental files that were written since the last listing began.
+    var unlistedSizes: [Int] = []
+    /// The chains that have a snapshot at the location.
+    var basedChains: Set<ChainID> = []
+    /// A chain whose changes have waited for its first snapshot.
+    var heldChain: ChainID?
     /// True if the last thinning could not remove a file. A snapshot would then only take more room.
     var isRemovalRefused = false
     /// The size of the newest snapshot; nil if there is none.
@@ -29,7 +38,7 @@ struct RoomState: Sendable {
 /// The next step of a relief.
 enum ReliefStep: Sendable {
     case expire, fitSnapshot, save
-    case thin(goalBytes: Int)
+    case thin(RoomLimit)
     case done
 }
 
@@ -46,7 +55,7 @@ enum RoomReading: Sendable {
 }
 
 extension BackupTurn {
-    /// While other files keep the disk short of room, a relief is tried this often. Each lists the whole directory.
+    /// A relief that has not helped is repeated this often. Each lists the whole directory.
     private static let reliefPauseMilliseconds = 120_000
 
     private var nextSnapshotSize: SnapshotSize {
@@ -72,44 +81,61 @@ extension BackupTurn {
     /// Asks for a relief if one is due before a file of this size is written. Returns true if the lane must wait.
     mutating func awaitsRelief(beforeWriting bytes: Int) -> Bool {
         if isAwaitingRelief { return true }
-        guard activeLink != nil, case .known(let disk) = changes.reading else { return false }
+        guard activeLink != nil, !changes.isLastRound, case .known(let disk) = changes.reading else { return false }
 
         let size = nextSnapshotSize
-        guard disk.freeBytes - bytes - size.roomBytes < disk.sparedBytes else {
-            room.reliefMilliseconds = nil
-            return false
-        }
+        let limit = RoomBudget(disk, room.history, size: size, waitingBytes: bytes).limit
+        let isNew = limit != room.reliefLimit
+        room.reliefLimit = limit
+        guard limit != nil else { return false }
 
         let isRecent = room.reliefMilliseconds.map { member.milliseconds - $0 < Self.reliefPauseMilliseconds } ?? false
         let hasGrown = room.bytesSinceRelief >= size.worthwhileBytes
         let isNewlyRefused = room.bytesSinceRelief > 0 && refusalOfChanges(bytes: bytes) != nil
         let wasCompacted = member.storeBytes < room.storeBytesAtRelief / 4 * 3
-        guard !isRecent || hasGrown || isNewlyRefused || wasCompacted else { return false }
+        guard isNew || !isRecent || hasGrown || isNewlyRefused || wasCompacted else { return false }
 
         room.waitingBytes = bytes
         effects.wakesOtherLane = true
         return true
     }
 
-    /// Returns why an incremental file of this size may not be written; nil if it may.
-    func refusalOfChanges(bytes: Int) -> BackupFailure? {
-        guard case .known(let disk) = changes.reading else { return nil }
-
-        // If the store's history makes a snapshot too large, the next compaction must still find room for one.
-        let size = nextSnapshotSize.limited(to: member.storeBytes - member.historyBytes)
-        guard room.incrementalBytes + bytes >= size.worthwhileBytes else { return nil }
-
-        var spareBytes = disk.freeBytes - disk.reserveBytes
-        if room.incrementalBytes > disk.smallBytes {
-            if disk.endangersPods(writing: bytes, isUrgent: false) { return disk.refusal }
-            spareBytes = disk.freeBytes - disk.floorBytes
+    /// Returns true if the file would take the room of its chain's first snapshot, without which it restores nothing.
+    mutating func awaitsFirstSnapshot(of link: ChainLink, beforeWriting bytes: Int) -> Bool {
+        guard !link.hasSnapshot, !room.basedChains.contains(link.chain) else { return false }
+        guard let budget = compactedBudget(writing: bytes), budget.leftBytes < budget.disk.floorBytes else {
+            return false
         }
 
-        guard spareBytes >= size.lowBytes, spareBytes - bytes < size.roomBytes else { return nil }
+        room.heldChain = link.chain
+        return true
+    }
+
+    /// Returns why an incremental file of this size may not be written; nil if it may.
+    func refusalOfChanges(bytes: Int) -> BackupFailure? {
+        guard let budget = compactedBudget(writing: bytes), budget.isLarge, budget.isWorthwhile else { return nil }
+
+        let disk = budget.disk
+        if disk.endangersPods(writing: bytes, isUrgent: false) { return disk.refusal }
+        guard budget.leftBytes < disk.floorBytes else { return nil }
         return BackupFailure(.full, "the last free space of the backup location is kept for a snapshot")
     }
 
-    /// Leaves out the unsent entries that a relief has superseded. No restore could reach their files, and a reader
+    /// If the store's history makes a snapshot too large, the next compaction must still find room for one.
+    private func compactedBudget(writing bytes: Int) -> RoomBudget? {
+        guard case .known(let disk) = changes.reading else { return nil }
+
+        let size = nextSnapshotSize.limited(to: member.storeBytes - member.historyBytes)
+        return RoomBudget(disk, room.history, size: size, waitingBytes: bytes)
+    }
+
+    mutating func noteSize(ofSent receipt: BackupReceipt) {
+        room.bytesSinceSnapshot += receipt.sizeBytes
+        room.history.incremental.append(receipt.sizeBytes)
+        room.unlistedSizes.append(receipt.sizeBytes)
+    }
+
+    /// Leaves out the unsent entries that a snapshot has superseded. No restore could reach their files, and a reader
     /// would take the hole before them for damage.
     mutating func skipToNewBase() {
         guard let base = room.newBase.take(), let link = changes.link else { return }
@@ -124,17 +150,25 @@ extension BackupTurn {
 
     // MARK: The lane of the snapshots
 
-    /// Updates the sizes from the inventory.
-    mutating func noteSizes() {
-        let files = ownFiles
+    /// Updates the sizes from a listing, or else from the inventory.
+    mutating func noteSizes(among listed: [BackupFile]? = nil) {
+        guard let known = listed ?? snapshots.inventory?.files else { return }
+
+        let files = known.filter(isOwn)
         let saved = files.filter { $0.name.kind == .snapshot }
         let newest = saved.max { BackupName.precedes($0.name, $1.name) }
         let later = files.filter { $0.name.end.index > newest?.name.end.index ?? .zero }
 
         room.snapshotBytes = newest?.sizeBytes
-        room.bytesSinceSnapshot = later.reduce(0) { $0 + ($1.sizeBytes ?? 0) }
-        room.incrementalBytes = files.filter { $0.name.kind == .changes }.reduce(0) { $0 + ($1.sizeBytes ?? 0) }
+        room.bytesSinceSnapshot = (later.compactMap(\.sizeBytes) + room.unlistedSizes).reduce(0, +)
+        room.basedChains = Set(saved.compactMap(\.name.chain))
         room.extras.formIntersection(saved.map(\.text))
+
+        let all = Thinning(
+            files: files, snapshots: saved.map(\.name).sorted(by: BackupName.precedes), needed: [],
+            extras: room.extras, intervalSeconds: schedule.rule.intervalSeconds)
+        room.history = all.sizes
+        room.history.incremental += room.unlistedSizes
     }
 
     /// Returns why the round's snapshot may not be written; nil if it may.
@@ -155,31 +189,31 @@ extension BackupTurn {
         if needsMeasuring(snapshots.round.reading) { return .measure }
 
         snapshots.round.relief = .done
-        guard let thinning = thinning() else { return nil }
+        guard case .known(let disk) = snapshots.round.reading, let thinning = thinning() else { return nil }
+        let budget = RoomBudget(disk, thinning.sizes, size: nextSnapshotSize, waitingBytes: room.waitingBytes ?? 0)
 
         switch step {
         case .expire:
-            let spareBytes = thinning.room.freeBytes - thinning.room.reserveBytes
-            let isFull = thinning.isWorthwhile && spareBytes < thinning.size.lowBytes
+            let isFull = budget.isWorthwhile && disk.freeBytes - disk.reserveBytes < budget.size.lowBytes
             snapshots.round.relief = .fitSnapshot
             snapshots.round.pruning = Pruning(newest: nil, isFull: isFull)
 
         case .fitSnapshot:
-            guard let goalBytes = thinning.goalBytes else { return nil }
+            guard let limit = budget.limit else { return nil }
             snapshots.round.relief = .save
             if room.isRemovalRefused {
-                beginThinning(thinning.afterSnapshot(goalBytes: goalBytes))
+                beginThinning(thinning.afterSnapshot(budget, for: limit))
             } else {
-                beginThinning(thinning.beforeSnapshot())
+                beginThinning(thinning.beforeSnapshot(budget))
             }
 
         case .save:
-            guard let goalBytes = thinning.goalBytes, !room.isRemovalRefused else { return nil }
-            snapshots.round.relief = .thin(goalBytes: goalBytes)
+            guard let limit = budget.limit, !room.isRemovalRefused else { return nil }
+            snapshots.round.relief = .thin(limit)
             let verified = thinning.snapshots.first { $0 == snapshots.verified?.receipt.name }
             guard verified?.end.entry == backlog.last else { return openImage() }
 
-        case .thin(let goalBytes): beginThinning(thinning.afterSnapshot(goalBytes: goalBytes))
+        case .thin(let limit): beginThinning(thinning.afterSnapshot(budget, for: limit))
         case .done: return nil
         }
 
@@ -209,6 +243,8 @@ extension BackupTurn {
         noteSizes()
 
         guard let end = pruning.thinnedEnd else { return }
+        room.reliefLimit = nil
+
         // By that time, the retention would have removed the files too.
         let expiry = member.milliseconds + schedule.rule.counts.newest * schedule.snapshotMilliseconds
         facts.thinned = LocationFacts.Thinned(end: end, expiryMilliseconds: expiry)
@@ -227,15 +263,14 @@ extension BackupTurn {
         snapshots.round.pruning = Pruning(newest: nil, isThinning: true, queue: files.map(\.name)[...])
     }
 
-    private var ownFiles: [BackupFile] {
-        (snapshots.inventory?.files ?? []).filter {
-            $0.name.history == member.lineage.history && ledger.isSound($0) && member.lineage.branch.contains($0.name)
-        }
+    private var ownFiles: [BackupFile] { (snapshots.inventory?.files ?? []).filter(isOwn) }
+
+    private func isOwn(_ file: BackupFile) -> Bool {
+        file.name.history == member.lineage.history && ledger.isSound(file) && member.lineage.branch.contains(file.name)
     }
 
-    /// Returns nil if the free space is unknown, or if the member no longer adds to the round's chain.
+    /// Returns nil if the member no longer adds to the round's chain.
     private func thinning() -> Thinning? {
-        guard case .known(let disk) = snapshots.round.reading else { return nil }
         guard let chain = snapshots.round.chain, chain == activeLink?.chain else { return nil }
 
         let survey = survey()
@@ -245,8 +280,7 @@ extension BackupTurn {
         let needed = BackupChain.newestState(among: trusted) + BackupChain.newestState(among: live)
 
         return Thinning(
-            room: disk, size: nextSnapshotSize, waitingBytes: room.waitingBytes ?? 0, files: files,
-            snapshots: trusted.filter { $0.kind == .snapshot }, needed: Set(needed.map(\.text)), extras: room.extras,
-            intervalSeconds: schedule.rule.intervalSeconds)
+            files: files, snapshots: trusted.filter { $0.kind == .snapshot }, needed: Set(needed.map(\.text)),
+            extras: room.extras, intervalSeconds: schedule.rule.intervalSeconds)
     }
 }

@@ -6,10 +6,6 @@ import MartletPrimitives
 /// not be restored anyway, and readers take such a gap for a period of which only snapshots are kept. The only
 /// snapshots that go are *extra* ones, which this process has saved ahead of its schedule.
 struct Thinning {
-    let room: LocationRoom
-    let size: SnapshotSize
-    /// The size of the incremental file that is to be written next.
-    let waitingBytes: Int
     /// The files that provably precede the member's state, in the order of `BackupName.precedes`.
     let files: [BackupFile]
     /// The snapshots of chains among `files` that are not known or suspected to be bad.
@@ -20,45 +16,42 @@ struct Thinning {
     let extras: Set<String>
     let intervalSeconds: Int
 
-    private var incrementalBytes: Int { room.bytes(of: files.filter { $0.name.kind == .changes }) }
-
-    /// The space that a new snapshot would allow to free.
-    private var removableBytes: Int { incrementalBytes + room.bytes(of: files.filter { extras.contains($0.text) }) }
-
-    var isWorthwhile: Bool { incrementalBytes + waitingBytes >= size.worthwhileBytes }
-
-    /// The space that is to be free beside the room for a snapshot; nil if it is free, or if no removal would help.
-    var goalBytes: Int? {
-        let reachableBytes = room.freeBytes + removableBytes - size.lowBytes
-        guard isWorthwhile, reachableBytes > room.reserveBytes else { return nil }
-
-        let leftBytes = room.freeBytes - waitingBytes - size.roomBytes
-        let isLarge = incrementalBytes > room.smallBytes
-        if isLarge, leftBytes < room.sparedBytes, reachableBytes > room.evictionBytes { return room.sparedBytes }
-        if leftBytes < room.reserveBytes { return room.reserveBytes }
-        return nil
+    var sizes: HistorySizes {
+        let extraFiles = files.filter { extras.contains($0.text) }
+        let standIns = Set(standIns)
+        return HistorySizes(
+            incremental: files.filter { $0.name.kind == .changes }.compactMap(\.sizeBytes),
+            extras: extraFiles.compactMap(\.sizeBytes),
+            standIns: extraFiles.filter { standIns.contains($0.text) }.compactMap(\.sizeBytes))
     }
 
     /// Returns the files that must go before a new snapshot fits. An existing snapshot supersedes them.
-    func beforeSnapshot() -> [BackupFile] {
-        let spareBytes = room.freeBytes - room.floorBytes
-        guard spareBytes < size.highBytes else { return [] }
+    func beforeSnapshot(_ budget: RoomBudget) -> [BackupFile] {
+        let disk = budget.disk
+        let spareBytes = disk.freeBytes - disk.floorBytes
+        let lackingBytes = disk.wholeBlocks(budget.size.highBytes) - spareBytes
 
-        let chosen = oldest(freeing: size.highBytes - spareBytes, with: extras)
-        guard spareBytes + room.bytes(of: chosen) >= size.lowBytes else { return [] }
+        let chosen = oldest(freeing: lackingBytes, on: disk, with: extras)
+        guard spareBytes + disk.bytes(of: chosen) >= disk.wholeBlocks(budget.size.lowBytes) else { return [] }
         return chosen
     }
 
     /// Returns the files to remove once a new snapshot is verified. They free more than the goal, so that the next
     /// snapshot does not follow at once.
-    func afterSnapshot(goalBytes: Int) -> [BackupFile] {
-        let lackingBytes = goalBytes + waitingBytes + size.roomBytes - room.freeBytes
-        guard lackingBytes > 0 else { return [] }
+    func afterSnapshot(_ budget: RoomBudget, for limit: RoomLimit) -> [BackupFile] {
+        let disk = budget.disk
+        let lackingBytes = limit.goalBytes - budget.leftBytes
+        guard lackingBytes > 0, budget.givesWay(for: limit) else { return [] }
 
-        let wantedBytes = lackingBytes + max(2 * size.highBytes, removableBytes / 4)
-        let chosen = oldest(freeing: wantedBytes, with: extras.subtracting(standIns))
-        if room.bytes(of: chosen) >= lackingBytes + size.highBytes { return chosen }
-        return oldest(freeing: wantedBytes, with: extras)
+        let wantedBytes = lackingBytes + max(2 * budget.size.highBytes, budget.removableBytes(for: limit) / 4)
+        var chosen = oldest(freeing: wantedBytes, on: disk, with: extras.subtracting(standIns))
+        if !limit.isSoft, disk.bytes(of: chosen) < lackingBytes + budget.size.highBytes {
+            chosen = oldest(freeing: wantedBytes, on: disk, with: extras)
+        }
+
+        // Other files may have grown while the snapshot was written.
+        guard disk.freeBytes + disk.bytes(of: chosen) > limit.bytes else { return [] }
+        return chosen
     }
 
     /// The extra snapshots that take the place of scheduled ones: one for each interval, and the first of each day.
@@ -75,13 +68,14 @@ struct Thinning {
     }
 
     /// Returns the files before the first snapshot that frees enough, or else before the last one.
-    private func oldest(freeing bytes: Int, with removableSnapshots: Set<String>) -> [BackupFile] {
+    private func oldest(freeing bytes: Int, on disk: LocationRoom, with removableSnapshots: Set<String>) -> [BackupFile]
+    {
         let candidates = files.filter { !needed.contains($0.text) }
         let incrementalFiles = candidates.filter { $0.name.kind == .changes }
         let extraFiles = candidates.filter { removableSnapshots.contains($0.text) }
 
         var chosen: [BackupFile] = []
-        for snapshot in snapshots where room.bytes(of: chosen) < bytes {
+        for snapshot in snapshots where disk.bytes(of: chosen) < bytes {
             chosen = incrementalFiles.filter { $0.name.end.index <= snapshot.end.index }
             chosen += extraFiles.filter { BackupName.precedes($0.name, snapshot) }
         }

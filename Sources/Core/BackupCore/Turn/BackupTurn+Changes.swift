@@ -76,8 +76,7 @@ extension BackupTurn {
             changes.link?.refusal = nil
             if snapshots.refusal == nil { snapshots.hasTriedRoom = false }
             ledger.note(receipt, member)
-            room.bytesSinceSnapshot += receipt.sizeBytes
-            room.incrementalBytes += receipt.sizeBytes
+            noteSize(ofSent: receipt)
             guard changes.link?.unread.isEmpty == false else { return .verify(receipt) }
             return noteSent(receipt, isRead: false)
 
@@ -102,8 +101,9 @@ extension BackupTurn {
         guard let link = changes.link else { return finishSending() }
 
         // A round without changes measures too, because other files may have taken the room.
-        if needsMeasuring(changes.reading), !changes.isLastRound { return .measure }
-        guard link.sent < changes.roundEnd else {
+        let hasChanges = link.sent < changes.roundEnd
+        if needsMeasuring(changes.reading), hasChanges || !changes.isLastRound { return .measure }
+        guard hasChanges else {
             if awaitsRelief(beforeWriting: 0) { return endRound() }
             return finishSending()
         }
@@ -121,6 +121,7 @@ extension BackupTurn {
         if link.pending == nil { room.bytesSinceRelief += bytes }
         changes.link?.pending = batches
         if awaitsRelief(beforeWriting: bytes) { return endRound() }
+        if awaitsFirstSnapshot(of: link, beforeWriting: bytes) { return endRound() }
         if let failure = refusalOfChanges(bytes: bytes) { return noteRefusedChanges(failure) }
 
         let isLastFile = batches.contains { $0.end.index >= changes.roundEnd }
@@ -203,6 +204,10 @@ extension BackupTurn {
         guard let history = member.lineage.history else { invariantFailed("a chain needs a history") }
 
         ledger.learn(files, member)
+        room.unlistedSizes = []
+        room.reliefLimit = nil
+        noteSizes(among: files)
+
         let names = files.filter(ledger.isSound).map(\.name)
         let chains = BackupChain.group(names)
         let resumption = ChainResumption(
@@ -233,6 +238,7 @@ extension BackupTurn {
 
         changes.link = link
         changes.broken = nil
+        changes.reading = .outdated
         changes.roundEnd = backlog.last.index
         snapshots.inventory = nil
         effects.wakesOtherLane = true

@@ -61,6 +61,7 @@ extension BackupTurn {
 
     mutating func beginInventory() -> BackupAction {
         snapshots.round.listedMilliseconds = member.milliseconds
+        room.unlistedSizes = []
         guard let chain = snapshots.round.chain, let known = snapshots.inventory else { return .list(.all) }
 
         let ageMilliseconds = member.milliseconds - known.listedMilliseconds

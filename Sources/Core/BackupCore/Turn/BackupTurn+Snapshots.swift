@@ -248,6 +248,7 @@ extension BackupTurn {
         let sinceLastMilliseconds = snapshots.verified.map { attempt.startMilliseconds - $0.startMilliseconds } ?? .max
         let isEarly = sinceLastMilliseconds < schedule.snapshotMilliseconds * 9 / 10
         if isEarly || snapshots.round.isSavingForRoom { room.extras.insert(name.text) }
+        if let held = room.heldChain, held == name.chain, !room.basedChains.contains(held) { room.newBase = name }
         noteSizes()
 
         // The location is readable again, so the earlier attempts count like the snapshots of another process.

@@ -31,10 +31,13 @@ package struct BackupSettings: Sendable {
         .number(
             "backup-keep-weekly", "number of weeks whose first snapshot is kept too; 6 is recommended", 0...100_000,
             \.backup.kept.weekly),
-        .number(
-            "backup-free-percent",
+        .custom(
+            "backup-free-percent", "N",
             "percentage of the host's own disk that growing backups leave free: the kubelet's eviction threshold",
-            0...90, \.backup.location.freePercent),
+            default: "5, and 15 where thinning achieves that", form: .number
+        ) { (configuration, text) throws(ConfigurationError) in
+            configuration.backup.location.freePercent = try Flag.integer(text, 0...90)
+        },
         // As with age, a repeated flag adds a recipient. A recipient that was silently dropped could not decrypt the
         // backups.
         .custom(
