@@ -13,6 +13,8 @@ import MartletSystemIO
 package struct DirectoryOwner: Sendable {
     /// Nil if the thread keeps its own access.
     private var account: FileAccount?
+    /// Replaces the account if root lacks CAP_SETUID, as in a container that has only the capabilities for files.
+    private var handover: FileHandover?
 
     package init(of directory: DataDirectory) {
         guard FileAccount.isRoot else { return }
@@ -37,7 +39,13 @@ package struct DirectoryOwner: Sendable {
         } else if !Self.canReach(layout.directory, as: account) {
             account.privilege = .reading
         }
-        self.account = account
+
+        // The kernel ignores a change of the user that it does not permit.
+        if account.act({ FileAccount.isRoot }) {
+            handover = FileHandover(of: directory, user: owner.st_uid, group: owner.st_gid)
+        } else {
+            self.account = account
+        }
     }
 
     /// True if root acts for another user.
@@ -51,6 +59,7 @@ package struct DirectoryOwner: Sendable {
 
     /// Runs `body` as the owner. It affects only the calling thread.
     package func act<Result, Failure>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+        if let handover { return try handover.after(body) }
         guard let account else { return try body() }
         return try account.act(body)
     }

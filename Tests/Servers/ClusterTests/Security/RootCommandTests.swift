@@ -4,6 +4,8 @@ import MartletTestSupport
 import Testing
 
 private let commands = ["doctor", "defrag", "snapshot restore secret/saved.db --replace", "migrate to-etcd"]
+/// Runs a command like root in a container that has only the capabilities for files.
+private let withoutSetuid = "setpriv --inh-caps -all --bounding-set -all,+chown,+dac_override,+fowner"
 
 extension ClusterTests {
     /// Each test changes a copy of a stopped member's directory, which belongs to the user 4321.
@@ -35,7 +37,20 @@ extension ClusterTests {
             }
         }
 
-        @Test func ordinaryDirectoriesKeepWorkingAndKeepTheirOwner() async throws {
+        @Test func withoutSetuidOnlyTheNewFilesAreHandedOver() async throws {
+            defer { host.remove() }
+            try await shell("mkdir other; touch other/file other/linked data/notes; ln other/linked data/linked")
+            try await shell("ln -s $PWD/other data/elsewhere; chown -h 4321 data/elsewhere")
+
+            let restore = "martletctl snapshot restore secret/saved.db --replace --data-dir data --wal-dir ssd/log"
+            try await shell("\(withoutSetuid) \(restore)")
+
+            #expect(try await shell("find data/member ssd ! -uid 4321") == "")
+            #expect(try await shell("find other data/notes ! -uid 0") == "")
+        }
+
+        @Test(arguments: ["", withoutSetuid])
+        func ordinaryDirectoriesKeepWorkingAndKeepTheirOwner(rights: String) async throws {
             defer { host.remove() }
             let layouts: [(setUp: String, owner: String)] = [
                 ("rm copy/lock", "4321"),
@@ -50,7 +65,9 @@ extension ClusterTests {
                 try await shell("rm -rf copy ssd secret/copy; cp -a data copy; \(setUp)")
                 // A slow disk is a finding, which changes the doctor's exit status.
                 #expect(try await shell("martletctl doctor --data-dir copy || :").contains("revision"), "\(setUp)")
-                for command in commands.dropFirst() { try await shell("martletctl \(command) --data-dir copy") }
+                for command in commands.dropFirst() {
+                    try await shell("\(rights) martletctl \(command) --data-dir copy")
+                }
 
                 #expect(try await shell("find copy/lock copy/member/ ! -uid \(owner)") == "", "\(setUp)")
             }
@@ -58,15 +75,16 @@ extension ClusterTests {
             #expect(try await shell("chmod -R a-w data; martletctl doctor --data-dir data || :").contains("revision"))
         }
 
-        @Test(arguments: ["copy", "secret/copy"])
-        func anImportReadsADatabaseThatOnlyRootCanSee(target: String) async throws {
+        @Test(arguments: ["copy", "secret/copy"], ["", withoutSetuid])
+        func anImportReadsADatabaseThatOnlyRootCanSee(target: String, rights: String) async throws {
             defer { host.remove() }
             try await shell("martletctl migrate to-kine secret/state.db --data-dir data")
             try await shell("install -d -o 4321 -g 4321 \(target)")
 
-            try await shell("martletctl migrate from-kine secret/state.db --data-dir \(target)")
+            try await shell("\(rights) martletctl migrate from-kine secret/state.db --data-dir \(target)")
 
             #expect(try await shell("stat -c %u \(target)/member/snap/db") == "4321\n")
+            #expect(try await shell("find \(target) ! -uid 4321") == "")
         }
 
         /// Runs commands in the host's directory, and returns their output. All of them must succeed.
