@@ -23,7 +23,8 @@ class Workload(Case):
         self.clock = self.folder / "clock"
         self.clock.write_text("+0")
 
-        [self.member] = self.plan(1, "--unsafe-no-fsync")
+        # The quota holds the loop's history, and the leak takes more than a twentieth of it.
+        [self.member] = self.plan(1, "--unsafe-no-fsync", "--quota-backend-bytes=420000000")
         self.member.environment = {
             "LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
             "FAKETIME_TIMESTAMP_FILE": str(self.clock),

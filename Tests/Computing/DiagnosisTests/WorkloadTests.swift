@@ -63,11 +63,61 @@ struct WorkloadTests {
         let wear = try #require(rig.meter.wear)
         #expect(wear.resource == "/registry/configmaps/")
         #expect(wear.key == "/registry/configmaps/shop/o0")
-        #expect(Wording.bytes(wear.bytesPerDay) == "37 GB")
+        #expect(Wording.bytes(wear.bytesPerDay) == "40 GB")
         #expect(rig.meter.growth == nil)
 
         rig.idle(minutes: 5)
         #expect(rig.meter.wear == nil)
+    }
+
+    @Test("a loop with pauses is named, also during a pause, and until it stops", arguments: [(55, 5), (20, 20)])
+    func loopWithPauses(busyMinutes: Int, pauseMinutes: Int) {
+        for _ in 0..<4 {
+            rig.run(minutes: busyMinutes, "configmaps", objects: 1, bytes: 1_000_000, perMinute: 10)
+            rig.idle(minutes: pauseMinutes)
+        }
+        #expect(rig.meter.wear?.key == "/registry/configmaps/shop/o0")
+
+        rig.idle(minutes: 60)
+        #expect(rig.meter.wear == nil)
+    }
+
+    /// The second number is what a loop device with ext4 has counted for each write of a single member.
+    @Test(
+        "the estimate is within a tenth of a device's counter",
+        arguments: [(555, 5302), (1555, 9363), (4151, 20_878), (10_055, 36_750), (30_055, 99_350), (211_055, 454_109)])
+    func estimate(recordBytes: Int, countedBytes: Int) throws {
+        let perMinute = 10_000_000 / countedBytes
+        rig.run(minutes: 70, "configmaps", objects: 1, bytes: recordBytes, perMinute: perMinute)
+
+        let estimatedBytes = try #require(rig.meter.wear).bytesPerDay / (perMinute * 1440)
+        #expect(abs(estimatedBytes - countedBytes) < countedBytes / 10)
+    }
+
+    @Test("bursts whose average is below the limit raise nothing")
+    func lightBursts() {
+        for _ in 0..<12 {
+            rig.run(minutes: 10, "configmaps", objects: 1, bytes: 1_000_000, perMinute: 5)
+            rig.idle(minutes: 10)
+        }
+
+        #expect(!rig.hasWarned)
+    }
+
+    @Test("a scanner's first pass raises nothing, but the same rate is named days before the store is full")
+    func firstScan() {
+        rig.run(minutes: 300, "reports", bytes: 255_000, perMinute: 1)
+        #expect(!rig.hasWarned)
+
+        rig.run(minutes: 120, "reports", bytes: 255_000, perMinute: 1)
+        #expect(rig.meter.growth?.resource == "/registry/reports/")
+    }
+
+    @Test("a leak that fills the store within a day is named after 80 minutes")
+    func fastLeak() {
+        rig.run(minutes: 80, "jobs", bytes: 150_000, perMinute: 10)
+
+        #expect(rig.meter.growth?.resource == "/registry/jobs/")
     }
 
     @Test("a fast loop over several small objects counts in full, although only a sample of it is read")
@@ -76,7 +126,7 @@ struct WorkloadTests {
 
         rig.run(minutes: 70, "pods", objects: 20, bytes: 3000, perMinute: 1200)
 
-        #expect(rig.meter.wear.map { Wording.bytes($0.bytesPerDay) } == "17 GB")
+        #expect(rig.meter.wear.map { Wording.bytes($0.bytesPerDay) } == "25 GB")
         #expect(rig.readRevisions == 70 * 256)
     }
 
@@ -103,13 +153,13 @@ struct WorkloadTests {
 
     @Test("a leak that fills the store within a week is named, until it stops")
     func leak() throws {
-        rig.run(minutes: 80, "jobs", bytes: 50_000, perMinute: 10)
+        rig.run(minutes: 210, "jobs", bytes: 50_000, perMinute: 10)
 
         let growth = try #require(rig.meter.growth)
         #expect(Wording.bytes(growth.bytesPerDay) == "720 MB")
         #expect(growth.resource == "/registry/jobs/")
-        #expect(growth.objects == 800)
-        #expect(growth.key == "/registry/jobs/shop/o801")
+        #expect(growth.objects == 2100)
+        #expect(growth.key == "/registry/jobs/shop/o2101")
         #expect(rig.meter.wear == nil)
 
         rig.idle(minutes: 10)
@@ -130,7 +180,7 @@ struct WorkloadTests {
 
     @Test("a leak that no sample contains is reported without a name, and not blamed on a busier writer")
     func unsampledLeak() throws {
-        for _ in 0..<80 {
+        for _ in 0..<210 {
             rig.add(10, to: "jobs", bytes: 50_000)
             rig.add(1, to: "configmaps", bytes: 100)
             rig.run(minutes: 1, "configmaps", objects: 1, bytes: 1000, perMinute: 10)
@@ -150,14 +200,14 @@ struct WorkloadTests {
 
     @Test("the finding names the time that is left, and only an administrator sees the object")
     func wording() {
-        rig.run(minutes: 80, "leases", bytes: 50_000, perMinute: 10)
+        rig.run(minutes: 210, "leases", bytes: 50_000, perMinute: 10)
         var report = MemberReport()
         report.store.quotaBytes = 2 << 30
         report.growth = rig.meter.growth
         report.growth?.manager = "operator"
         let rate = "The volatile store of the Leases grows by 720 MB a day, and will be full in about 3 days."
         let cause =
-            " The resource is /registry/leases/ (objects: 800). The newest object is /registry/leases/shop/o801, "
+            " The resource is /registry/leases/ (objects: 2100). The newest object is /registry/leases/shop/o2101, "
             + "written by operator."
 
         #expect(report.volatileGrowthFinding?.problem == rate + cause)

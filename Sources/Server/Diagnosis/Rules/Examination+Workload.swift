@@ -9,7 +9,7 @@ extension Examination {
         if let wear = reports.compactMap(\.wear).first {
             add(
                 .warning, .heavyWrites,
-                "For over an hour, one workload has written at least \(Wording.bytes(wear.bytesPerDay)) a day to "
+                "For over an hour, one workload has written about \(Wording.bytes(wear.bytesPerDay)) a day to "
                     + "each member's disk.\(wear.cause)",
                 why: "That wears out flash storage, and fills the backup location.",
                 remedy: "Fix or stop the client, which is probably a controller in a loop. This shows the writes by "

@@ -142,4 +142,6 @@ enum Limits {
     /// What each object adds to the limit of its resource. It is twice the cost of a node's Lease.
     static let objectWearBytesPerDay = 100e6
     static let growthDays = 7.0
+    /// A first scan or import looks like a leak until it ends. So growth counts only from this share of the room left.
+    static let growthShare = 0.05
 }

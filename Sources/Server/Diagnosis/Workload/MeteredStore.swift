@@ -6,18 +6,26 @@ import MartletWire
 package struct SampledWrite: Sendable {
     /// A sync writes at least one page of the log.
     private static let pageBytes = 4096.0
+    /// On ext4, a device counts a record in the log's preallocated space twice, up to this size.
+    private static let repeatedBytesMax = 32768.0
 
     let key: Bytes
     let isCreation: Bool
-    /// A low estimate of what these writes cost on a disk, without backups.
+    /// An estimate of what these writes cost on a disk, without backups.
     var diskBytes: Double
 
     /// - Parameter syncs: The write's share of its revision's sync.
     package init(key: Bytes, recordBytes: Int, isCreation: Bool, syncs: Double = 1) {
         self.key = key
         self.isCreation = isCreation
-        // A record is written twice: to the log, and to the store.
-        diskBytes = 2 * Double(recordBytes) + syncs * Self.pageBytes
+
+        let bytes = Double(recordBytes)
+        let logBytes = bytes + min(bytes, Self.repeatedBytesMax) + syncs * Self.pageBytes
+
+        // LMDB gives a record of more than half a page whole pages of its own.
+        var storeBytes = bytes
+        if bytes > Self.pageBytes / 2 { storeBytes = (bytes / Self.pageBytes).rounded(.up) * Self.pageBytes }
+        diskBytes = logBytes + storeBytes
     }
 }
 

@@ -3,7 +3,8 @@ import MartletPrimitives
 /// Finds a workload that has worn the disk, or has been filling the store, for an hour.
 ///
 /// It samples the newest revisions in memory, so it costs a write nothing, and never scans the store. It sums the
-/// samples in periods of five minutes. Every period must be above the limit, so no burst counts, however large it is.
+/// samples in periods of five minutes. Over an hour's periods must be above the limit, so no burst counts, however
+/// large it is.
 package struct WorkloadMeter: Sendable {
     /// Within the last `periods`, the store must have grown in any `window` consecutive ones.
     private typealias Span = (periods: Int, window: Int)
@@ -13,6 +14,8 @@ package struct WorkloadMeter: Sendable {
     private static let sampledWritesMax = 256
     /// An hour has twelve periods. A shorter workload can reach into one more at each end.
     private static let wearPeriods = 14
+    /// A loop that has paused before counts as ended after twice those pauses, or after this many periods.
+    private static let pausePeriodsMax = 12
     /// Steady growth is judged over two periods at a time, because objects that come and go can hide it in one.
     private static let steadyGrowth: Span = (periods: 16, window: 2)
     /// A CronJob leaks in steps. This finds steps that are up to an hour apart, after four hours.
@@ -29,6 +32,8 @@ package struct WorkloadMeter: Sendable {
     private var open = WritePeriod()
     private var opened: (seconds: Double, dataBytes: Int)
     private var sampledRevision: Int64
+    /// The size of the data before its lasting growth began; nil without such growth.
+    private var bytesBeforeGrowth: Int?
 
     /// - Parameters:
     ///   - quotaBytes: 0 without a quota.
@@ -51,11 +56,8 @@ package struct WorkloadMeter: Sendable {
         open = WritePeriod()
         opened = (seconds, dataBytes)
 
-        let freeBytes = quotaBytes - dataBytes
         wear = lastingWear()
-        growth =
-            lastingGrowth(over: Self.steadyGrowth, freeBytes: freeBytes)
-            ?? lastingGrowth(over: Self.stepwiseGrowth, freeBytes: freeBytes)
+        judgeGrowth(dataBytes: dataBytes)
     }
 
     private mutating func countNewWrites(_ store: some MeteredStore) {
@@ -79,15 +81,25 @@ package struct WorkloadMeter: Sendable {
     // MARK: Wear
 
     private func lastingWear() -> WorkloadReport? {
-        guard periods.count >= Self.wearPeriods, let last = periods.last else { return nil }
+        let prefixes = Set(periods.flatMap(\.resources.keys)).sorted()
+        return prefixes.compactMap(lastingWear(of:)).max { $0.bytesPerDay < $1.bytesPerDay }
+    }
 
-        let lasting = last.resources.filter { prefix, _ in
-            periods.suffix(Self.wearPeriods).allSatisfy { Self.wearsDisk(prefix, in: $0) }
+    /// A controller that crashes and backs off pauses its loop. So the busy periods need not follow each other, but
+    /// the average with the pauses between them must be above the limit too.
+    private func lastingWear(of prefix: Bytes) -> WorkloadReport? {
+        let busy = periods.indices.filter { Self.wearsDisk(prefix, in: periods[$0...$0]) }.suffix(Self.wearPeriods)
+        guard busy.count == Self.wearPeriods, let first = busy.first, let last = busy.last else { return nil }
+
+        let judged = periods[first...last]
+        let quietCount = periods.count - 1 - last
+        let hasEnded = quietCount > min(2 * (judged.count - busy.count), Self.pausePeriodsMax)
+        guard !hasEnded, Self.wearsDisk(prefix, in: judged), let resource = periods[last].resources[prefix] else {
+            return nil
         }
-        guard let (prefix, resource) = WritePeriod.ascending(lasting, by: \.diskBytes).last else { return nil }
 
         var report = WorkloadReport()
-        report.bytesPerDay = Int(resource.diskBytes / last.days)
+        report.bytesPerDay = Int(Self.perDay(in: judged) { $0.resources[prefix]?.diskBytes })
         report.resource = KeyText.encode(prefix)
         report.objects = resource.objects
         report.key = KeyText.encode(resource.busiest?.key ?? Bytes())
@@ -96,16 +108,38 @@ package struct WorkloadMeter: Sendable {
 
     /// A large cluster writes much, but spreads that over many objects. So a resource's limit grows with its objects,
     /// and a single object has a limit of its own.
-    private static func wearsDisk(_ prefix: Bytes, in period: WritePeriod) -> Bool {
-        guard let resource = period.resources[prefix] else { return false }
+    private static func wearsDisk(_ prefix: Bytes, in periods: ArraySlice<WritePeriod>) -> Bool {
+        guard let objects = periods.last?.resources[prefix]?.objects else { return false }
 
-        let resourceLimit = Limits.wearBytesPerDay + Double(resource.objects) * Limits.objectWearBytesPerDay
-        let isResourceBusy = resource.diskBytes / period.days >= resourceLimit
-        let isObjectBusy = (resource.busiest?.diskBytes ?? 0) / period.days >= Limits.wearBytesPerDay
-        return isResourceBusy || isObjectBusy
+        let resourceLimit = Limits.wearBytesPerDay + Double(objects) * Limits.objectWearBytesPerDay
+        let resourceRate = perDay(in: periods) { $0.resources[prefix]?.diskBytes }
+        let objectRate = perDay(in: periods) { $0.resources[prefix]?.busiest?.diskBytes }
+        return resourceRate >= resourceLimit || objectRate >= Limits.wearBytesPerDay
+    }
+
+    private static func perDay(in periods: ArraySlice<WritePeriod>, _ bytes: (WritePeriod) -> Double?) -> Double {
+        let total: Double = periods.compactMap(bytes).reduce(0, +)
+        let days: Double = periods.reduce(0) { $0 + $1.days }
+        return total / days
     }
 
     // MARK: Growth
+
+    private mutating func judgeGrowth(dataBytes: Int) {
+        let freeBytes = quotaBytes - dataBytes
+        growth = nil
+
+        for span in [Self.steadyGrowth, Self.stepwiseGrowth] {
+            guard let report = lastingGrowth(over: span, freeBytes: freeBytes) else { continue }
+
+            let grownBytes: Int = periods.suffix(span.periods).reduce(0) { $0 + $1.grownBytes }
+            let startBytes = bytesBeforeGrowth ?? dataBytes - grownBytes
+            bytesBeforeGrowth = startBytes
+            if Double(dataBytes - startBytes) >= Limits.growthShare * Double(freeBytes) { growth = report }
+            return
+        }
+        bytesBeforeGrowth = nil
+    }
 
     private func lastingGrowth(over span: Span, freeBytes: Int) -> WorkloadReport? {
         guard quotaBytes > 0, periods.count >= span.periods else { return nil }
@@ -134,9 +168,7 @@ package struct WorkloadMeter: Sendable {
     }
 
     private static func growthPerDay(in periods: ArraySlice<WritePeriod>) -> Double {
-        let grownBytes: Int = periods.reduce(0) { $0 + $1.grownBytes }
-        let days: Double = periods.reduce(0) { $0 + $1.days }
-        return Double(grownBytes) / days
+        perDay(in: periods) { Double($0.grownBytes) }
     }
 
     private static func fastestGrowingPrefix(in periods: [WritePeriod]) -> Bytes? {
