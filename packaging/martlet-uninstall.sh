@@ -31,7 +31,8 @@ fi
 
 # The timers go first, so that the doctor does not report the stopped member.
 for name in martlet-doctor.timer martlet-backup.timer martlet-renew.timer \
-    martlet-doctor.service martlet-backup.service martlet-renew.service martlet-volatile.service martlet.service; do
+    martlet-doctor.service martlet-backup.service martlet-renew.service \
+    martlet-volatile.service martlet-volatile-mount.service martlet.service; do
     systemctl cat "$name" >/dev/null 2>&1 || continue
     systemctl --quiet disable --now "$name"
 

@@ -145,7 +145,7 @@ class K3sHost(Host):
         self.run(f"""
             [ ! -e {UNINSTALL} ] || {UNINSTALL}
             systemctl disable --now writer martlet martlet-volatile martlet-doctor.timer
-            rm -rf {K3S_FILES} {MARTLET_FILES} /run/martlet-volatile
+            rm -rf {K3S_FILES} {MARTLET_FILES} /run/martlet-volatile/*
             systemctl daemon-reload
         """)
         self.copy_k3s()

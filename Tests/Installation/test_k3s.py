@@ -141,7 +141,7 @@ class K3s(Case):
         before = self.revision(VOLATILE)
         host.run("""
             systemctl stop martlet-volatile
-            rm -r /run/martlet-volatile
+            rm -r /run/martlet-volatile/*
             mkdir /run/systemd/system/martlet-volatile.service.d
             cat >/run/systemd/system/martlet-volatile.service.d/clock.conf <<END
 [Service]

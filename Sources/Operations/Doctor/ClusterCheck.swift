@@ -169,6 +169,11 @@ package struct ClusterCheck {
 
     /// Applies the rules that need the store's keys.
     private func checkKubernetes(_ fetched: FetchedReport, _ verdict: inout Verdict) async throws {
+        var server: HostFacts?
+        if let host, host.record?.isStoreOnly == false { server = try? HostInspector.files(root: host.root) }
+        let k3s: K3sFacts? = if let server, server.k3s.program != nil { server.k3s } else { host?.k3s }
+        if let host, let k3s, let finding = EvictionCheck(host: host, k3s: k3s).finding { verdict.add([finding]) }
+
         // On a metrics URL the console refuses at once, while a read would wait for its timeout.
         let recorded = host?.record.flatMap { Endpoint($0.endpoint) }
         let isClientURL = fetched.client.configuration.endpoints.allSatisfy { $0.address == recorded?.address }
@@ -177,9 +182,6 @@ package struct ClusterCheck {
         }
 
         let store = ObjectStore(client: fetched.client, prefix: "/registry")
-        var server: HostFacts?
-        if let host, host.record?.isStoreOnly == false { server = try? HostInspector.files(root: host.root) }
-        let k3s: K3sFacts? = if let server, server.k3s.program != nil { server.k3s } else { host?.k3s }
         try await VolatileCheck(store: store, global: global, host: host, k3s: k3s).run(&verdict)
 
         let hasAPIServer = try await store.hasAPIServer()

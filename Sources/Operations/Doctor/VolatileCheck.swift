@@ -4,6 +4,7 @@ import MartletDiagnosis
 import MartletEtcdAPI
 import MartletHost
 import MartletHostPlans
+import MartletIOInterfaces
 import MartletReports
 import MartletTransport
 import NIOCore
@@ -49,6 +50,7 @@ struct VolatileCheck {
             use.failure = error.description
         }
 
+        use.freeBytes = DiskUse(of: parentDirectory(of: path))?.freeBytes
         use.memberCount = try await store.storage.client.memberList().members.count
         use.durableAPIServerCount = Int(try await store.storage.count(store.root + "masterleases/"))
         use.serverNodeCount = try await serverNodeCount()

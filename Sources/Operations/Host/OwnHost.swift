@@ -45,6 +45,14 @@ package struct OwnHost {
         return given.isEmpty ? record?.backupLocation ?? "" : given
     }
 
+    /// The service's data directory, and that of its log if it has one of its own.
+    package var storeDirectories: [String] {
+        let service = self.service
+        var data: String = service.setting("data-dir")
+        if data.isEmpty { data = HostPath.data }
+        return [data, service.setting("wal-dir")].filter { !$0.isEmpty }
+    }
+
     /// True before `setup` and after `leave`.
     package var isUnused: Bool {
         let service = self.service

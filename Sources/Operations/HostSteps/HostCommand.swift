@@ -193,6 +193,8 @@ package struct HostCommand {
         }
 
         if !plan.summary.isEmpty { Line("", "").print() }
+        try plan.checkReload()
+
         // A terminal that goes away, as when the network changes, must not leave k3s stopped.
         signal(SIGHUP, SIG_IGN)
         unlink(HostPath.oneTimeSettings)

@@ -14,8 +14,9 @@ extension StepRunner {
         for directory in [HostPath.data, layout.log] where !directory.isEmpty {
             try moveAside(directory, topic: "store")
         }
-        // The Leases in the volatile store belong to the old data.
-        SystemFileSystem().removeTree("/run/martlet-volatile")
+        // The Leases in the volatile store belong to the old data. Their directory is usually a mount point.
+        let volatile = "/run/martlet-volatile"
+        for name in HostFiles.names(in: volatile) { SystemFileSystem().removeTree("\(volatile)/\(name)") }
     }
 
     func moveAside(_ directory: String, names: [String]? = nil, topic: String) throws {

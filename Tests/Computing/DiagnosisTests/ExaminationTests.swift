@@ -248,7 +248,18 @@ struct ExaminationTests {
         }
 
         let command = found.first { $0.rule == "disk-space" }?.command ?? ""
-        #expect(command.hasPrefix(historyBytes > 1 << 20 ? "martletctl compaction" : "martletctl defrag"))
+        #expect(command.hasPrefix(historyBytes > 1 << 20 ? "martletctl compaction" : "df -h"))
+    }
+
+    @Test(arguments: [(20 << 20, "df -h"), (900 << 20, "martletctl defrag --cluster")])
+    func defragmentationIsAdvisedOnlyForTheStoresOwnPages(fileBytes: Int, command: String) {
+        let found = findings {
+            $0.report?.disk.freeBytes = 300 << 20
+            $0.report?.store.fileBytes = fileBytes
+            $0.report?.store.fileInUseBytes = 5 << 20
+        }
+
+        #expect(found.first { $0.rule == "disk-space" }?.command == command)
     }
 
     @Test func forgedReportsDoNotTrap() throws {

@@ -16,6 +16,15 @@ import Testing
         #expect(rule(responds: true) { $0.errors = ["alarm:NOSPACE"] } == "volatile-store-fails")
     }
 
+    @Test(arguments: [(0, true), (100 << 20, false)]) func fullRunIsNoFullQuota(freeBytes: Int, isFull: Bool) {
+        var use = VolatileUse()
+        use.errors = ["alarm:NOSPACE"]
+        use.freeBytes = freeBytes
+
+        #expect(use.finding?.consequence.contains("no Lease can be renewed") == isFull)
+        #expect(use.finding?.remedy.contains("--leases disk") == !isFull)
+    }
+
     @Test("a silent store is down only if something on the host expects it")
     func silent() {
         #expect(rule(responds: false) == "volatile-mark-left")

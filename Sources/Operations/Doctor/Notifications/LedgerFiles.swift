@@ -10,7 +10,8 @@ import MartletTransportSecurity
 /// A `NotificationLedger` and its files, which are JSON. One run at a time holds them.
 ///
 /// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the disk, and a disk that has
-/// become read-only is still reported. The part that must survive a reboot is also copied to the disk.
+/// become read-only is still reported. The part that must survive a reboot is also copied to the disk. While /run
+/// is full, that copy has the whole ledger.
 package final class LedgerFiles {
     private static let memoryDirectory = "/run/martlet-doctor"
     private static let diskDirectory = "/var/lib/martlet-doctor"
@@ -56,15 +57,23 @@ package final class LedgerFiles {
             do {
                 try SystemFileSystem().replace(path, with: ledger.json, mode: 0o600)
             } catch {
-                throw CommandError(.io, "cannot \(error)")
+                guard let copyPath, (try? Self.writeCopy(ledger, to: copyPath)) != nil else {
+                    throw CommandError(.io, "cannot \(error)")
+                }
+                unlink(path)
+                return
             }
         }
 
         guard let copyPath, Self.read(copyPath) ?? NotificationLedger() != ledger.lasting else { return }
         do {
-            mkdir(Self.diskDirectory, 0o700)
-            try SystemFileSystem().replace(copyPath, with: ledger.lasting.json, mode: 0o600)
+            try Self.writeCopy(ledger.lasting, to: copyPath)
         } catch { Output.error("Warning: a reboot may repeat or lose notifications: \(error)") }
+    }
+
+    private static func writeCopy(_ ledger: NotificationLedger, to path: String) throws {
+        mkdir(diskDirectory, 0o700)
+        try SystemFileSystem().replace(path, with: ledger.json, mode: 0o600)
     }
 
     private static func read(_ path: String) -> NotificationLedger? {

@@ -37,7 +37,7 @@ package struct K3sFacts: Sendable {
         package var value: String { values.joined(separator: " ") }
 
         /// False if the value is empty, or is one of Go's or YAML's spellings of false.
-        var isOn: Bool { !["", "false", "f", "0", "no", "n", "off"].contains(value.lowercased()) }
+        package var isOn: Bool { !["", "false", "f", "0", "no", "n", "off"].contains(value.lowercased()) }
     }
 
     package static let unitOrigin = "the unit k3s.service"

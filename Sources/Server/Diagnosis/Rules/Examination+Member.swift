@@ -6,16 +6,26 @@ extension Examination {
         guard disk.isFull || (disk.freeBytes ?? .max) < Limits.freeBytes else { return }
 
         let state = disk.isFull ? "is full" : "has only \(Wording.bytes(disk.freeBytes ?? 0)) free"
-        var remedy = "Enlarge the disk or delete other files. This returns the store's free pages at once:"
-        var command = "martletctl defrag --cluster"
+        let store = member.report?.store ?? StoreReport()
+        var remedy =
+            "Enlarge the disk or delete other files: the store's file takes \(Wording.bytes(store.fileBytes)). On the "
+            + "member's host, this shows the disks:"
+        var command = "df -h"
+
+        // The store is worth shrinking only if that doubles the free space.
+        let worthwhileBytes = max(disk.freeBytes ?? 0, 8 << 20)
+        let defragmentation = "martletctl defrag --cluster"
+        if store.fileBytes &- store.fileInUseBytes > worthwhileBytes {
+            remedy = "Enlarge the disk or delete other files. This returns the store's free pages at once:"
+            command = defragmentation
+        }
 
         // Pages that hold history are not free, so a defragmentation alone returns none of them.
-        if !member.isStoreOnly, let store = member.report?.store, store.historyBytes > max(store.usedBytes / 4, 8 << 20)
-        {
+        if !member.isStoreOnly, store.historyBytes > max(store.usedBytes / 4, worthwhileBytes) {
             remedy =
                 "Enlarge the disk, delete other files, or compact: the history takes "
                 + "\(Wording.bytes(store.historyBytes)). " + Self.compaction
-            command = "martletctl compaction --physical \(store.revision) && " + command
+            command = "martletctl compaction --physical \(store.revision) && " + defragmentation
         }
 
         add(

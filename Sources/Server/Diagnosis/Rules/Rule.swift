@@ -138,12 +138,16 @@ package enum Rule: String, CaseIterable, Sendable {
             "The store uses 80 % of its quota; critical from 95 %, or when writes are refused. It names a reader that "
                 + "holds compacted history."
         case .storeGrows:
-            "For over an hour, the data has grown at a rate that fills the quota within seven days. It names [the "
-                + "cause](../operating/full-store.md#a-client-loops-or-leaks)."
+            "For over an hour, the data has grown at a rate that fills the quota within seven days, and by a "
+                + "twentieth of the room that is left. It names "
+                + "[the cause](../operating/full-store.md#a-client-loops-or-leaks)."
         case .heavyWrites:
-            "For over an hour, one object has cost 10 GB of disk writes a day, or one resource 10 GB plus 0.1 GB for "
-                + "each of its objects. It names [the cause](../operating/full-store.md#a-client-loops-or-leaks)."
-        case .diskSpace: "Less than 500 MB are free."
+            "For over an hour of the last four, one object has cost 10 GB of disk writes a day, or one resource 10 GB "
+                + "plus 0.1 GB for each of its objects. It names "
+                + "[the cause](../operating/full-store.md#a-client-loops-or-leaks)."
+        case .diskSpace:
+            "Less than 500 MB are free. On a k3s host, also a disk that is within 5 % or 5 GB, whichever is less, of "
+                + "[the kubelet's limit](../operating/full-store.md#other-files-fill-the-disk); critical below it."
         case .diskStalled:
             "A disk operation of the log has taken 5 s, a read that writes wait for 10 s, or a commit of the store a "
                 + "minute."

@@ -15,6 +15,11 @@ package struct VolatileUse: Equatable, Sendable {
         "To turn it off, remove martlet-volatile.yaml from k3s' config.yaml.d, restart k3s, disable the service "
         + "martlet-volatile, and run `\(releaseCommand)`"
 
+    /// The store's own quota leaves more than this free, so other files have taken the rest.
+    private static let freeBytesMin = 4 << 20
+
+    /// The free space of the volatile store's file system; nil if it is unknown.
+    package var freeBytes: Int?
     package var memberCount = 1
     /// The number of API servers that announce their address in the durable store.
     package var durableAPIServerCount = 0
@@ -86,6 +91,8 @@ package struct VolatileUse: Equatable, Sendable {
 
     private var errorFinding: Finding? {
         guard !errors.isEmpty else { return nil }
+        if let freeBytes, freeBytes < Self.freeBytesMin { return fullRunFinding }
+
         return Finding(
             .critical, .volatileStoreFails,
             "The volatile store of the Leases reports: \(errors.joined(separator: "; ")).",
@@ -94,6 +101,15 @@ package struct VolatileUse: Equatable, Sendable {
             remedy: "For NOSPACE, delete unused Leases, or move all to disk with martletctl setup --leases disk. Its "
                 + "log has the details:",
             command: "journalctl -u martlet-volatile -n 100")
+    }
+
+    private var fullRunFinding: Finding {
+        Finding(
+            .critical, .volatileStoreFails,
+            "The file system of the volatile store is full, and the store reports: \(errors.joined(separator: "; ")).",
+            why: "Without any free space, no Lease can be renewed. Nodes then count as down, and controllers stop.",
+            remedy: "Delete or truncate the files that fill /run, such as a container's log. This lists the largest:",
+            command: "du -ahx /run | sort -h | tail")
     }
 
     private var leftoverMarkFinding: Finding {
