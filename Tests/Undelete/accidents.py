@@ -209,8 +209,9 @@ class Volumes(Accident):
         until(lambda: not self.plane.has(self.store, f"/registry/{path}"))
 
     def check(self) -> None:
-        held, orphaned = self.claim("held"), self.claim("orphaned")
+        saved, held, orphaned = self.claim("saved"), self.claim("held"), self.claim("orphaned")
         before = self.state([self.claims, VOLUMES])
+        self.check_deletion_called_off(saved)
         self.check_claim_in_use(held)
         self.check_volume_before_claim(orphaned)
         self.check_replaced_claim(held)
@@ -220,18 +221,33 @@ class Volumes(Accident):
         self.await_end(f"persistentvolumes/{erased.parent.name}")
         self.plane.assertFalse(erased.exists())
         self.plane.assertEqual([held.read_text(), orphaned.read_text()], ["held", "orphaned"])
+        self.plane.assertEqual(saved.read_text(), "saved")
         self.plane.assertLessEqual(before.items(), self.state([self.claims, VOLUMES]).items())
         self.provisioner.stop()
 
-    def check_claim_in_use(self, file: Path) -> None:
-        self.plane.create(f"{self.core}/pods", "user", spec={
+    def start_pod(self, claim: str) -> Object:
+        return self.plane.create(f"{self.core}/pods", "user", spec={
             "nodeName": "node", "containers": [{"name": "a", "image": "a"}],
-            "volumes": [{"name": "a", "persistentVolumeClaim": {"claimName": "held"}}]})
+            "volumes": [{"name": "a", "persistentVolumeClaim": {"claimName": claim}}]})
+
+    def check_deletion_called_off(self, file: Path) -> None:
+        """`check` later finds the claim, the volume and the data, which have outlived the pod."""
+        pod = self.start_pod("saved")
+        self.plane.call("DELETE", f"{VOLUMES}/{file.parent.name}")
+        self.plane.call("DELETE", f"{self.claims}/saved")
+
+        self.run("martletctl undelete pvc saved -n media --yes --settle=1s")
+
+        self.plane.assertEqual(self.plane.call("GET", f"{self.core}/pods/user"), pod)
+        self.plane.assertNotIn("Terminating", self.run("kubectl get pv,pvc -n media"))
+        self.plane.call("DELETE", f"{self.core}/pods/user?gracePeriodSeconds=0")
+
+    def check_claim_in_use(self, file: Path) -> None:
+        """The user follows the plan's warning, and the pod ends before the plan is run."""
+        self.start_pod("held")
         self.plane.call("DELETE", f"{self.claims}/held")
         undelete = "martletctl undelete pvc held -n media --yes --settle=1s"
-        advice, wait, _ = self.run(undelete, status=1).partition("Wait until")
-        [command] = re.findall(r"kubectl patch .*", advice)
-        self.plane.assertTrue(wait)
+        [command] = re.findall(r"kubectl patch .*", self.run("martletctl undelete pvc held -n media"))
         self.run(command)
         self.plane.call("DELETE", f"{self.core}/pods/user?gracePeriodSeconds=0")
         self.await_phase(file.parent.name, "Released")

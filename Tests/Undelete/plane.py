@@ -73,6 +73,8 @@ class Plane(Case):
     def send(self, method: str, path: str, body: Object | None = None) -> http.client.HTTPConnection:
         connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls, timeout=PATIENCE_SECONDS)
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        if method == "PATCH":
+            headers["Content-Type"] = "application/merge-patch+json"
         connection.request(method, path, None if body is None else json.dumps(body), headers)
         return connection
 

@@ -62,7 +62,8 @@ extension UndeleteReport {
         }
         steps += [
             "stop the pods of the present claim and what creates it (scale a StatefulSet to 0)",
-            "run `kubectl delete pvc \(claim.location?.name ?? "") -n \(claim.location?.namespace ?? "")`",
+            "run `kubectl delete pvc \(shellWord(claim.location?.name ?? "")) "
+                + "-n \(shellWord(claim.location?.namespace ?? ""))`",
             "and \(repetition)",
         ]
 
@@ -95,11 +96,13 @@ extension UndeleteReport {
 
         for record in plan.objects(.exists) where !record.isUninstalled && plan.live[record.key]?.isUninstalled == true
         {
-            guard let location = record.location, let release = ReleaseRecord(location)?.release else { continue }
+            guard let location = record.location, let release = ReleaseRecord(location)?.release,
+                let words = objectWords(
+                    kind: location.resource.name, name: location.name, namespace: location.namespace)
+            else { continue }
             notes.append(
                 "Helm has kept its record of \(release), as uninstalled. Afterwards run `martletctl revert "
-                    + "\(location.resource.name) \(location.name) -n \(location.namespace ?? "")\(source.flags) "
-                    + "--to-revision \(source.revision) --yes`.")
+                    + "\(words)\(source.flags) --to-revision \(source.revision) --yes`.")
         }
         return notes
     }
@@ -127,6 +130,11 @@ extension UndeleteReport {
     private func notes(onDoubtsIn written: [StoredObject]) -> [String] {
         var notes = Self.note(
             "These objects exist, but are terminating. Repeat the command when they are gone", plan.terminating)
+        if let adviceOnOperators {
+            notes = Self.note("These objects exist, but are terminating", plan.terminating)
+            notes += adviceOnOperators.split(atByte: "\n").map { String($0) }
+        }
+
         notes += Self.note(
             "Not checked, because they cannot be read here: the owners of these objects, and "
                 + "whether they were terminating",

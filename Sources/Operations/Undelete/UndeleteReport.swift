@@ -9,6 +9,8 @@ package struct UndeleteReport {
 
     package let source: SourceState
     let plan: UndeletePlan
+    /// These deletions are called off before the plan's writes. The plan sees their objects as not terminating.
+    var cancellations: CancelledDeletions?
     /// The number of values that are written although the API server may be unable to read them.
     let doubtCount: Int
     /// A revision of the target from before the plan.
@@ -18,13 +20,16 @@ package struct UndeleteReport {
     package internal(set) var rest: (keys: [Bytes], command: String?)?
     /// Other deletions, shortly before or after the plan's.
     package internal(set) var neighbours: [Deletion] = []
+    /// The way to end the deletions that wait for an operator; nil if none does.
+    var adviceOnOperators: String?
     /// The result of the writes; nil if the plan has not been run.
     package internal(set) var writes: UndeleteWrites?
 
     package var scope: UndeleteScope { plan.selection.scope }
     package var registry: Registry { scope.registry }
     package var transactions: [[Bytes]] { plan.packing.transactions.map { $0.map { plan.selection.objects[$0].key } } }
-    package var hasWork: Bool { plan.hasWork }
+    package var hasWork: Bool { plan.hasWork || !calledOff.isEmpty }
+    package var calledOff: [Bytes] { cancellations?.objects.map(\.key) ?? [] }
     package var comingBack: [Bytes] { plan.objects(.comesBack).map(\.key) }
     package var existing: [Bytes] { plan.objects(.exists).map(\.key) }
     package var replaced: [Bytes] { plan.objects(.replaced).map(\.key) }
@@ -104,6 +109,8 @@ package struct UndeleteReport {
     }
 
     package var origin: String {
+        if calledOff.contains(scope.key) { return "The deletion of \(scope.title) has not finished." }
+
         let revision = source.choice.revision
         switch source.choice.reason {
         case .deletion(let seconds):
@@ -131,8 +138,8 @@ package struct UndeleteReport {
                 kind = "pvc"
             }
             return
-                "martletctl undelete \(kind) \(location.name)"
-                + "\(location.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
+                "martletctl undelete \(kind) \(shellWord(location.name))"
+                + "\(location.namespace.map { " -n " + shellWord($0) } ?? "")\(source.flags)"
         }
 
         switch reason {

@@ -13,8 +13,8 @@
 // Invariants:
 // - Planning writes nothing.
 // - An undelete never replaces an object, so a run may be interrupted and repeated. It creates only missing keys, and
-//   changes an existing key only to restore its owner references.
-// - A revert replaces an object only if the object has not changed since the plan.
+//   changes an existing key only to restore its owner references, or to call its deletion off.
+// - A revert replaces an object only if nobody has edited it since the plan.
 
 import MartletBackups
 package import MartletPrimitives
@@ -52,7 +52,18 @@ package struct Undeletion {
 
         let guarded = scope.containers + (scope.isPrefix ? [] : [scope.key])
         // The search may take a while, so terminating objects are checked for both before and after it.
-        try refuseTerminating(guarded, live: try await target.read(guarded), precaution: precaution)
+        let live = try await target.read(guarded)
+        let revived = try await withoutDeletion(live[scope.key])
+        try await refuseTerminating(guarded, live: live.merging(revived) { _, new in new }, precaution: precaution)
+
+        // Calling a deletion off needs no history, in which a deletion of long ago would be missing.
+        if let object = revived[scope.key], source.toRevision == nil, source.toSeconds == nil {
+            let choice = SourceChoice(revision: object.revision, reason: .named)
+            let state = SourceState(title: "the store", flags: source.flags, choice: choice)
+            let report = try await plan(scope, Array(revived.values), from: state, plannedAt: object.revision)
+            try await refuseTerminating(guarded, live: report.plan.live, precaution: precaution)
+            return report
+        }
 
         let keys = try await target.keys(withPrefix: scope.area)
         var found: [StoredObject] = []
@@ -65,10 +76,11 @@ package struct Undeletion {
         guard let state else { throw UndeleteError.failure("\(source.title) has no state of \(scope.title)") }
 
         var report = try await plan(scope, found, from: state, plannedAt: keys.revision)
-        try refuseTerminating(guarded, live: report.plan.live, precaution: precaution)
+        try await refuseTerminating(guarded, live: report.plan.live, precaution: precaution)
 
         let list = reader.log.map { DeletionList($0, live: keys.created) }
-        try await refuseWaking(report.plan, beside: list.flatMap(report.deletion(in:)), precaution: precaution)
+        report.adviceOnOperators = try await refuseWaking(
+            report.plan, beside: list.flatMap(report.deletion(in:)), precaution: precaution)
         if let list { report.noteSurroundings(in: list) }
         return report
     }
@@ -94,11 +106,11 @@ package struct Undeletion {
         state.choice.reason = deletion.isSeen ? .deletion(seconds: deletion.seconds) : .unseenDeletion
 
         var report = try await plan(UndeleteScope(deletion, in: registry), found, from: state, plannedAt: keys.revision)
-        try await refuseWaking(report.plan, beside: deletion, precaution: precaution)
+        report.adviceOnOperators = try await refuseWaking(report.plan, beside: deletion, precaution: precaution)
 
         // A workload that came back while its claim is terminating would create a new claim.
         let claims = report.plan.terminating.filter(\.isClaim).map(\.key)
-        try refuseTerminating(claims, live: report.plan.live, precaution: precaution)
+        try await refuseTerminating(claims, live: report.plan.live, precaution: precaution)
 
         report.neighbours = list.neighbours(of: deletion)
         return report
@@ -111,6 +123,7 @@ package struct Undeletion {
         guard report.hasWork else { return }
 
         var writes = UndeleteWrites()
+        if let cancellations = report.cancellations { try await writes.execute(cancellations, on: target) }
         try await writes.execute(report.plan.transactions, on: target, plannedAt: report.targetRevision)
         try await writes.attachOwners(of: report.plan, on: target, after: settle)
         try await writes.review(report.plan, on: target, after: hasAPIServer ? settle : .seconds(0))
@@ -141,7 +154,13 @@ package struct Undeletion {
         }
 
         let selection = UndeleteSelection(scope, objects: objects)
-        let live = try await target.read(selection.relatedKeys)
+        let stored = try await target.read(selection.relatedKeys)
+        let present = selection.chosen.map { selection.objects[$0] }.compactMap { object -> StoredObject? in
+            guard !object.isTerminating, let now = stored[object.key], now.mayBe(object) else { return nil }
+            return now
+        }
+        let cancellations = try await cancellations(among: present)
+        let live = cancellations.applied(to: stored, in: registry)
         try refuseOtherCluster(
             source: selection.index(of: registry.systemNamespaceKey).map { selection.objects[$0] },
             live: live[registry.systemNamespaceKey])
@@ -160,7 +179,8 @@ package struct Undeletion {
 
         let doubts = try await target.readability(of: written).doubts(live: live, fault: fault)
         try refuseUnreadable(doubts, in: registry)
-        return UndeleteReport(source: state, plan: plan, doubtCount: doubts.count, targetRevision: revision)
+        return UndeleteReport(
+            source: state, plan: plan, cancellations: cancellations, doubtCount: doubts.count, targetRevision: revision)
     }
 
     /// The version of a Helm release record from before `helm uninstall`; the record itself if the source has none.
@@ -194,27 +214,6 @@ package struct Undeletion {
 
         guard let state else { throw UndeleteError.failure("\(source.title) lacks that moment") }
         return (found, state)
-    }
-
-    /// Throws if a workload would come back while an object of the plan, or of its whole deletion, waits for an
-    /// operator.
-    private func refuseWaking(_ plan: UndeletePlan, beside deletion: Deletion?, precaution: String) async throws {
-        var live = try await target.read(deletion?.unfinishedKeys ?? [])
-        for object in plan.terminating { live[object.key] = plan.live[object.key] }
-        let pending = PendingFinalizers(among: live.values)
-        guard !pending.objects.isEmpty else { return }
-
-        let danger = try await target.volumeDanger()
-        let more = danger.precautionForDependents(live: try await target.read(danger.relatedKeys))
-        if let refusal = pending.refusal(of: plan, precaution: precaution + more) { throw refusal }
-    }
-
-    /// Throws if one of the keys is being deleted.
-    func refuseTerminating(_ keys: [Bytes], live: [Bytes: StoredObject], precaution: String) throws(UndeleteError) {
-        guard let key = keys.first(where: { live[$0]?.isTerminating == true }) else { return }
-        throw .failure(
-            "\(registry.title(of: key)) is still terminating, so its controllers would delete what is written. "
-                + precaution + "Wait until it is gone; `kubectl describe` shows what it waits for")
     }
 
     /// Compares the namespace `kube-system` of the source with that of the target.

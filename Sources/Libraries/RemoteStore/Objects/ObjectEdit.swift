@@ -17,7 +17,7 @@ package enum ObjectEdit {
         guard ObjectHeader.isProtobuf(bytes) else {
             return (try? ObjectFormat.parse(bytes)).flatMap { applied(toJSON: .object($0)) }?.bytes
         }
-        return applied(toEnvelope: bytes[4...]).map { ObjectHeader.protobufMagic + $0 }
+        return applied(toEnvelope: ProtobufMessage(bytes: bytes[4...])).map { ObjectHeader.protobufMagic + $0.bytes }
     }
 
     private func applied(toJSON original: JSONValue) -> JSONValue? {
@@ -42,57 +42,15 @@ package enum ObjectEdit {
     ///
     /// The object's field 1 is its metadata (8 creationTimestamp, 9 deletionTimestamp, 10 deletionGracePeriodSeconds,
     /// 13 ownerReferences). Its field 2 is its specification (5 persistentVolumeReclaimPolicy).
-    private func applied(toEnvelope envelope: ArraySlice<UInt8>) -> [UInt8]? {
+    private func applied(toEnvelope envelope: ProtobufMessage) -> ProtobufMessage? {
         switch self {
-        case .retainVolume: return Self.replacing([2, 2, 5], in: envelope, with: [Array("Retain".utf8)])
-        case .endTermination:
-            return Self.replacing([2, 1, 9], in: envelope, with: [])
-                .flatMap { Self.replacing([2, 1, 10], in: $0[...], with: []) }
-        case .renewCreation(let seconds, _):
-            let time = Self.varint(1 << 3) + Self.varint(UInt64(max(0, seconds)))
-            return Self.replacing([2, 1, 8], in: envelope, with: [time])
-        case .removeOwners: return Self.replacing([2, 1, 13], in: envelope, with: [])
+        case .retainVolume: return envelope.replacing([2, 2, 5], with: [.string("Retain")])
+        case .endTermination: return envelope.replacing([2, 1, 9], with: [])?.replacing([2, 1, 10], with: [])
+        case .renewCreation(let seconds, _): return envelope.replacing([2, 1, 8], with: [.time(seconds: seconds)])
+        case .removeOwners: return envelope.replacing([2, 1, 13], with: [])
         case .takeOwners(let other):
             guard ObjectHeader.isProtobuf(other) else { return nil }
-            let owners = ProtobufMessage(bytes: other[4...])[2][1].all(13).map { Array($0.bytes) }
-            return Self.replacing([2, 1, 13], in: envelope, with: owners)
+            return envelope.replacing([2, 1, 13], with: ProtobufMessage(bytes: other[4...]).values(at: [2, 1, 13]))
         }
-    }
-
-    /// Replaces the field at the end of a path of field numbers with these contents, each a message or a text.
-    ///
-    /// Kubernetes' built-in kinds have no numbers of fixed width on these paths, so every number is written as a
-    /// varint.
-    private static func replacing(_ path: [Int], in message: ArraySlice<UInt8>, with contents: [[UInt8]]) -> [UInt8]? {
-        var replacements = contents
-        if path.count > 1 {
-            let inner = ProtobufMessage(bytes: message)[path[0]].bytes
-            guard let changed = replacing(Array(path.dropFirst()), in: inner, with: contents) else { return nil }
-            replacements = [changed]
-        }
-
-        var before: [UInt8] = []
-        var after: [UInt8] = []
-        let isWellFormed = ProtobufFields.forEach(in: message) { number, field in
-            if number < path[0] { before += encoded(number, field) }
-            if number > path[0] { after += encoded(number, field) }
-            return true
-        }
-        guard isWellFormed else { return nil }
-
-        for content in replacements { before += encoded(path[0], .bytes(content[...])) }
-        return before + after
-    }
-
-    private static func encoded(_ number: Int, _ field: ProtobufFields.Field) -> [UInt8] {
-        let tag = UInt64(number) << 3
-        switch field {
-        case .number(let value): return varint(tag) + varint(value)
-        case .bytes(let content): return varint(tag | 2) + varint(UInt64(content.count)) + Array(content)
-        }
-    }
-
-    private static func varint(_ value: UInt64) -> [UInt8] {
-        value < 0x80 ? [UInt8(value)] : [UInt8(value & 0x7f) | 0x80] + varint(value >> 7)
     }
 }

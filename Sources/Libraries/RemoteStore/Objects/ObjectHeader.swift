@@ -126,30 +126,35 @@ package enum ProtobufFields {
     package static func forEach(in message: ArraySlice<UInt8>, _ body: (Int, Field) -> Bool) -> Bool {
         var rest = message
         while !rest.isEmpty {
-            guard let tag = varint(&rest), tag >> 3 > 0, tag >> 3 < 1 << 29 else { return false }
-
-            // The tag's low three bits are the wire type: 0 is a varint, 1 and 5 have a fixed width, and 2 has a
-            // length.
-            let field: Field
-            switch tag & 7 {
-            case 0:
-                guard let value = varint(&rest) else { return false }
-                field = .number(value)
-            case 1, 5:
-                let width = tag & 7 == 1 ? 8 : 4
-                guard rest.count >= width else { return false }
-                field = .number(rest.prefix(width).reversed().reduce(0) { $0 << 8 | UInt64($1) })
-                rest = rest.dropFirst(width)
-            case 2:
-                guard let length = varint(&rest), length <= UInt64(rest.count) else { return false }
-                field = .bytes(rest.prefix(Int(length)))
-                rest = rest.dropFirst(Int(length))
-            default: return false
-            }
-
-            if !body(Int(tag >> 3), field) { return true }
+            guard let (number, field) = next(&rest) else { return false }
+            if !body(number, field) { return true }
         }
         return true
+    }
+
+    /// Removes the first field from a message. Returns nil if that field is malformed.
+    @inline(__always)
+    static func next(_ rest: inout ArraySlice<UInt8>) -> (number: Int, field: Field)? {
+        guard let tag = varint(&rest), tag >> 3 > 0, tag >> 3 < 1 << 29 else { return nil }
+
+        // The tag's low three bits are the wire type: 0 is a varint, 1 and 5 have a fixed width, and 2 has a length.
+        let field: Field
+        switch tag & 7 {
+        case 0:
+            guard let value = varint(&rest) else { return nil }
+            field = .number(value)
+        case 1, 5:
+            let width = tag & 7 == 1 ? 8 : 4
+            guard rest.count >= width else { return nil }
+            field = .number(rest.prefix(width).reversed().reduce(0) { $0 << 8 | UInt64($1) })
+            rest = rest.dropFirst(width)
+        case 2:
+            guard let length = varint(&rest), length <= UInt64(rest.count) else { return nil }
+            field = .bytes(rest.prefix(Int(length)))
+            rest = rest.dropFirst(Int(length))
+        default: return nil
+        }
+        return (Int(tag >> 3), field)
     }
 
     private static func varint(_ bytes: inout ArraySlice<UInt8>) -> UInt64? {

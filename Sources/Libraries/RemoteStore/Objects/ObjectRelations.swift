@@ -13,7 +13,7 @@ package struct ObjectRelations: Sendable, Equatable {
     package var isTerminating = false
     /// The time at which the deletion was requested, in seconds since 1970.
     package var deletionSeconds: Int?
-    /// The finalizers for which a terminating object waits.
+    /// The finalizers for which a deletion of the object waits.
     package var finalizers: [String] = []
     /// The UID of a PersistentVolume's claim.
     package var claimUID: String?
@@ -89,8 +89,8 @@ package struct ObjectRelations: Sendable, Equatable {
         if let time = metadata?["deletionTimestamp"]?.string {
             let grace = metadata?["deletionGracePeriodSeconds"]?.integer
             noteDeletion(due: ObjectHeader.seconds(parsing: time), graceSeconds: grace)
-            finalizers = (metadata?["finalizers"]?.array ?? []).map { $0.string ?? "" }
         }
+        finalizers = (metadata?["finalizers"]?.array ?? []).map { $0.string ?? "" }
 
         readLabelsAndAnnotations(
             label: { metadata?["labels"]?[$0]?.string }, annotation: { metadata?["annotations"]?[$0]?.string })
@@ -144,7 +144,7 @@ package struct ObjectRelations: Sendable, Equatable {
         }
 
         if let time = metadata.all(9).first { noteDeletion(due: time.number(1), graceSeconds: metadata.number(10)) }
-        if isTerminating { finalizers = metadata.all(14).map(\.string) }
+        finalizers = metadata.all(14).map(\.string)
 
         let labels = metadata.all(11)
         let annotations = metadata.all(12)

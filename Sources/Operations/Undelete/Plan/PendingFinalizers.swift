@@ -19,13 +19,36 @@ struct PendingFinalizers {
         objects = live.filter { $0.isTerminating && !Self.foreign(of: $0).isEmpty }.sorted { $0.key < $1.key }
     }
 
+    /// Finds the objects whose operators some deletions wait for: the terminating objects themselves, their contents,
+    /// and the dependents of a deletion in the foreground.
+    ///
+    /// - Parameter others: The target's objects that have finalizers.
+    init(holdingUp terminating: [StoredObject], among others: [StoredObject], in registry: Registry) {
+        var found: [Bytes: StoredObject] = [:]
+        var waiting = terminating
+        while let object = waiting.popLast() {
+            guard found.updateValue(object, forKey: object.key) == nil, Self.waitsForOthers(object) else { continue }
+            waiting += others.filter { other in
+                let isDependent = other.relations?.ownerUIDs.contains(object.relations?.uid ?? "") == true
+                return isDependent && other.isTerminating
+                    || registry.containers(of: other.location).contains(object.key)
+            }
+        }
+        objects = found.values.filter { !Self.foreign(of: $0).isEmpty }.sorted { $0.key < $1.key }
+    }
+
+    /// True if the object's deletion finishes only after that of other objects.
+    static func waitsForOthers(_ object: StoredObject) -> Bool {
+        object.location?.isContainer == true || object.relations?.finalizers.contains("foregroundDeletion") == true
+    }
+
     /// True for an object that makes pods run.
     static func isWorkload(_ location: ObjectLocation?) -> Bool { workloads.contains(location?.builtInName ?? "") }
 
     /// True for Kubernetes' own finalizers. They protect data or free resources, and an accidental deletion never
     /// removes their controllers.
     static func isOfKubernetes(_ finalizer: String) -> Bool {
-        let domain = "." + finalizer.prefix { $0 != "/" }
+        let domain = "." + finalizer.prefix(beforeByte: "/")
         return [".orphan", ".foregroundDeletion", ".kubernetes", ".external-attacher"].contains(domain)
             || domain.hasSuffix(".kubernetes.io") || domain.hasSuffix(".k8s.io")
     }
@@ -38,17 +61,28 @@ struct PendingFinalizers {
         // A namespace with a waiting object never finishes terminating by itself, so its omitted workloads count too.
         let held = plan.omissions.filter { if case .containerIsTerminating = $0.reason { true } else { false } }
         let woken = (plan.objects(.comesBack) + held.flatMap(\.objects)).filter { Self.isWorkload($0.location) }
-        guard !woken.isEmpty, let first = objects.first else { return nil }
+        guard !woken.isEmpty, !objects.isEmpty else { return nil }
 
         let registry = plan.selection.scope.registry
-        let others = objects.count > 1 ? ", and \(objects.count - 1) more wait likewise" : ""
-        let text =
-            "\(registry.title(of: first.key)) is terminating and waits for the finalizer "
-            + "\(Self.foreign(of: first)[0].element)\(others). If its operator is among the workloads that would come "
-            + "back (\(UndeleteReport.names(woken.map { registry.title(of: $0.key) }))), it would erase what the "
-            + "object stands for. \(precaution)Let the deletion finish without the operator, and then repeat this "
-            + "command. The objects of the deletion come back as they were before it:"
-        return .failure(([text] + objects.map { "  " + Self.removalCommand(from: $0) }).joined(separator: "\n"))
+        let danger =
+            "If its operator is among the workloads that would come back "
+            + "(\(UndeleteReport.names(woken.map { registry.title(of: $0.key) }))), it would erase what the object "
+            + "stands for."
+        return .failure(advice(in: registry, precaution: precaution, danger: danger))
+    }
+
+    /// Names the first waiting object, and has a line with a command for each. There must be such an object.
+    func advice(
+        in registry: Registry, precaution: String,
+        danger: String = "Do not wait for its operator, which erases what the object stands for."
+    ) -> String {
+        var text = "\(registry.title(of: objects[0].key)) waits for the finalizer "
+        text += Self.foreign(of: objects[0])[0].element
+        if objects.count > 1 { text += ", and \(objects.count - 1) more wait likewise" }
+        text +=
+            ". \(danger) \(precaution)Let the deletion finish without the operator, and then run `undelete`. The "
+            + "objects of the deletion come back as they were before it:"
+        return ([text] + objects.map { "  " + Self.removalCommand(from: $0) }).joined(separator: "\n")
     }
 
     /// The object's finalizers that are not Kubernetes' own, with their positions in its list.
@@ -65,8 +99,10 @@ struct PendingFinalizers {
         }
         let patch = String(decoding: JSONValue.array(operations).bytes, as: UTF8.self)
 
-        let namespace = object.location?.namespace.map { ["-n", $0] } ?? []
-        let words = [object.location?.resource.fullName ?? "", object.location?.name ?? ""] + namespace
-        return "kubectl patch \(words.map(shellWord).joined(separator: " ")) --type=json -p \(shellWord(patch))"
+        guard let location = object.location,
+            let words = objectWords(
+                kind: location.resource.fullName, name: location.name, namespace: location.namespace)
+        else { return "# One object has a name that cannot be typed. Remove its finalizers with `kubectl edit`." }
+        return "kubectl patch \(words) --type=json -p \(shellWord(patch))"
     }
 }

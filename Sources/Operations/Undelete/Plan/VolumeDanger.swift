@@ -11,7 +11,7 @@ struct VolumeDanger {
 
     /// The command that makes Kubernetes keep the data of a volume.
     static func retainCommand(_ name: String) -> String {
-        #"kubectl patch pv \#(name) -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#
+        #"kubectl patch pv \#(shellWord(name)) -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#
     }
 
     /// Adds a volume of the target.

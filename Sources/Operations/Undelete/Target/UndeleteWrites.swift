@@ -8,12 +8,14 @@ import RemoteStore
 package struct UndeleteWrites {
     /// The garbage collector sends about 20 requests a second, and one for each owner that it has not seen yet.
     private static let nanosecondsPerOwner: Int64 = 50_000_000
-    /// Controllers write the status of an object meanwhile, so setting its owners may take several attempts.
-    private static let attemptsMax = 20
+    /// Controllers write the status of an object meanwhile, so changing it may take several attempts.
+    static let attemptsMax = 20
 
     package private(set) var written: [(key: Bytes, revision: Int64)] = []
     /// The keys that others created between the plan and the write, and those that cannot come back without them.
     package private(set) var dropped: [Bytes] = []
+    /// The claims and volumes whose deletion was called off.
+    package private(set) var saved: [Bytes] = []
     /// The objects that have got their owner references back in a write of their own.
     package private(set) var attached: [Bytes] = []
     /// The objects that still lack their owner references.
@@ -26,6 +28,21 @@ package struct UndeleteWrites {
     package var tidied: [Bytes] { removals.filter { $0.cause == .ordinary }.map(\.key) }
     /// The removed keys that should have stayed.
     package var lost: [Bytes] { removals.filter { $0.cause != .ordinary }.map(\.key) }
+
+    /// Calls the deletions off. Throws at the first that has gone on since the plan, because the rest of the plan
+    /// relies on that object.
+    mutating func execute(_ cancellations: CancelledDeletions, on target: UndeleteTarget) async throws {
+        for object in cancellations.objects {
+            guard let revived = object.edited(.endTermination),
+                case .written = try await target.write([revived], ifRevision: object.revision)
+            else {
+                throw UndeleteError.failure(
+                    "\(target.registry.title(of: object.key)) has changed or is gone since the plan. Repeat the "
+                        + "command at once")
+            }
+            saved.append(object.key)
+        }
+    }
 
     /// - Parameter revision: A revision at which the plan's addresses were not in use.
     mutating func execute(
@@ -81,6 +98,11 @@ package struct UndeleteWrites {
         removals = written.filter { key, revision in
             now[key].map { $0.isTerminating || $0.createRevision != revision } ?? true
         }.map { ($0.key, plan.causeOfRemoval(of: $0.key, now: now)) }
+
+        for key in saved {
+            let stays = now[key]?.isTerminating == false && now[key]?.relations?.uid == plan.live[key]?.relations?.uid
+            if !stays { removals.append((key, .request)) }
+        }
     }
 
     private mutating func attach(_ old: StoredObject, to owners: [StoredObject], on target: UndeleteTarget) async throws

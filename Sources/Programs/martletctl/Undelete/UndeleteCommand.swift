@@ -19,7 +19,8 @@ struct UndeleteCommand: AsyncParsableCommand {
             --deletion undoes a whole deletion from the list of `martletctl deleted`. The other forms find the latest \
             deletion of what they name. The command prints a plan to write the keys as they were before it began. \
             --yes runs the plan. No existing key is overwritten. If the object was already gone or terminating at \
-            --to-revision or --to-time, the deletion before that moment is undone.
+            --to-revision or --to-time, the deletion before that moment is undone. For a claim or a volume that is \
+            still terminating because it is in use, the deletion is called off.
 
             The writes bypass the API server and its admission. With --from, the command needs space for a temporary \
             copy of the store in TMPDIR.

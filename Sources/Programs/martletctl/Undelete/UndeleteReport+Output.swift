@@ -15,7 +15,12 @@ extension UndeleteReport {
                 ["", "Comes back: \(counted(written.count, "key")), in \(transactions)"] + rows(written)
         }
 
-        if case let existing = existing, !existing.isEmpty {
+        if !calledOff.isEmpty {
+            lines += ["", "The deletion is called off, and pods keep running: \(counted(calledOff.count, "key"))"]
+            lines += rows(calledOff)
+        }
+
+        if case let existing = existing.filter({ !calledOff.contains($0) }), !existing.isEmpty {
             lines += ["", "Exists, and stays as it is: \(counted(existing.count, "key"))"] + rows(existing)
         }
         if case let replaced = replaced, !replaced.isEmpty {
@@ -51,7 +56,7 @@ extension UndeleteReport {
                 ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to run this plan.\n"
         }
 
-        var lines = ["", "Wrote \(counted(writes.written.count, "key"))."]
+        var lines = ["", "Wrote \(counted(writes.saved.count + writes.written.count, "key"))."]
         if !writes.dropped.isEmpty {
             lines += ["Not written, because another client wrote first: \(counted(writes.dropped.count, "key"))"]
             lines += rows(writes.dropped)
@@ -91,6 +96,7 @@ extension UndeleteReport {
                 })
             list("existing", (existing + replaced).sorted(), in: &json)
             list("replaced", replaced, in: &json)
+            list("calledOff", calledOff, in: &json)
             json.field(
                 "leftOut",
                 array: { json in
@@ -104,7 +110,7 @@ extension UndeleteReport {
             list("wentWithIt", rest?.keys ?? [], in: &json)
             json.field("deletedNearIt", array: { DeletedCommand.write(neighbours, flags: source.flags, to: &$0) })
             json.field("notes", unlessEmpty: notes)
-            list("written", writes?.written.map(\.key) ?? [], in: &json)
+            list("written", writes.map { $0.saved + $0.written.map(\.key) } ?? [], in: &json)
             list("dropped", writes?.dropped ?? [], in: &json)
             list("removed", writes?.removed ?? [], in: &json)
             list("removedAsUsual", writes?.tidied ?? [], in: &json)
