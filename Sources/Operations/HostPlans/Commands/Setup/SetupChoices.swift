@@ -1,3 +1,5 @@
+import MartletPrimitives
+
 /// The arguments of `setup`. Nil keeps what the host has.
 package struct SetupRequest: Equatable, Sendable {
     package var backupLocation: String?
