@@ -14,6 +14,9 @@
   loop_control:
     label: "{{ item.name }}"
 
+- name: Reach all hosts
+  ansible.builtin.ping:
+
 - name: Download the release's checksums
   ansible.builtin.uri:
     url: "{{ martlet_release.rstrip('/') }}/SHA256SUMS"
