@@ -53,7 +53,7 @@ def command_line(params: dict[str, Any]) -> tuple[list[str], bytes]:
 def run(module: Any, consent: str) -> dict[str, Any]:
     words, secret = command_line(module.params)
     status, output, errors = module.run_command(
-        [martletctl.of_release(module), *words, consent], data=secret, expand_user_and_vars=False)
+        [martletctl.of_release(module), *words, consent], data=secret, binary_data=True, expand_user_and_vars=False)
     try:
         result: dict[str, Any] = json.loads(output)
     except ValueError:
