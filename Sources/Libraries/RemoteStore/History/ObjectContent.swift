@@ -130,7 +130,10 @@ package struct ObjectContent {
 
     private static func compare(_ old: JSONValue, _ new: JSONValue, at steps: [Path.Step], into paths: inout Difference)
     {
-        guard old != new else { return }
+        // Objects with the same names differ only where their members do. Comparing them whole would visit a large
+        // member again at each level above it.
+        let hasSameNames = old.object.flatMap { new.object?.hasSameMembers(as: $0) { _, _ in true } } == true
+        guard hasSameNames || old != new else { return }
         let countBefore = paths.count
 
         if let before = members(of: old), let after = members(of: new) {
@@ -148,7 +151,7 @@ package struct ObjectContent {
             }
         }
 
-        if paths.count == countBefore { paths.add(steps, isRemoved: new == .null) }
+        if paths.count == countBefore, !hasSameNames { paths.add(steps, isRemoved: new == .null) }
     }
 
     private static func members(of value: JSONValue) -> [String: JSONValue]? {

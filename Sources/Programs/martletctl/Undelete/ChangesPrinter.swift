@@ -81,7 +81,7 @@ struct ChangesPrinter {
         if let command = group.command { details.append(command) }
         if let command = group.commandForAll { details.append("To undo all of them: " + command) }
         if group.earlierCount > 0 {
-            details.append("and \(counted(group.earlierCount, "earlier change")), which --all lists")
+            details.append("and \(counted(group.earlierCount, "earlier change")), which --until or --all shows")
         }
 
         let heading = "\(Self.moment(group.seconds, group.revision, newest: changes.first))  \(group.summary)"
