@@ -1,5 +1,6 @@
 """`changes`, and the other readers of backups, on a store with the keys that an API server would write."""
 import json
+import re
 import time
 from typing import Any
 
@@ -8,6 +9,9 @@ from plane import Plane
 from waiting import until
 
 WEB = "/registry/deployments/shop/web"
+# A child inherits the peak memory of its parent, so a new and small process starts the command.
+WITH_PEAK_KIB = ("python3 -c 'import os, sys; "
+                 "print(os.wait4(os.posix_spawnp(sys.argv[1], sys.argv[1:], os.environ), 0)[2].ru_maxrss)'")
 
 
 class Changes(Plane):
@@ -86,6 +90,7 @@ class Changes(Plane):
 
         [change] = self.changes("--from", self.place, "--since", moment)["changes"]
         self.assertEqual(change["revision"], revision)
+        self.assertEqual(self.changes("--from", self.place, "--until", moment)["changes"][0]["revision"], revision - 1)
         history = self.ctl(f"resource history deployment web -n shop --from backups --since {moment}")
         self.assertEqual(history.count("Revision "), 1)
         self.assertIn("-  replicas: 2\n+  replicas: 4\n", history)
@@ -149,6 +154,40 @@ class Changes(Plane):
                             "undelete cm a"]:
                 self.assertIn("--storage-prefix /k0s/", self.ctl(f"{command} {source}", status=1))
         self.assertIn("namespace kube-system created", self.ctl("changes --storage-prefix /k0s/"))
+
+    def test_an_emptied_prefix_is_no_mistake(self) -> None:
+        self.store.put("/k0s/namespaces/kube-system", stored("v1", "Namespace", {1: {1: "kube-system"}}))
+        self.assertIn("No object was deleted", self.ctl("deleted --storage-prefix /registry"))
+        self.assertIn("Exported 0 objects", self.ctl("resource export files --storage-prefix /manifests"))
+
+        self.store.put(WEB, deployment("web", 1))
+        self.store.ctl("del", WEB)
+        self.assertIn("deployment shop/web", self.ctl("deleted"))
+
+    def test_every_command_notices_another_clusters_backups(self) -> None:
+        other = Plane()
+        other.setUp()
+        self.addCleanup(other.doCleanups)
+        [foreign] = other.start(1)
+        for store in [self.store, foreign]:
+            store.put("/registry/namespaces/kube-system", stored("v1", "Namespace", {1: {5: store.url}}))
+            store.ctl("compact", store.put(WEB, deployment("web", 1)))
+        self.await_backup(self.store, self.place)
+
+        for command, status in [("changes --backups", 1), ("deleted --backups", 1), ("deleted --from", 0),
+                                ("resource history deployment web -n shop --backups", 0)]:
+            line = f"martletctl {command} {self.place}"
+            self.assertIn("not match this store", self.shell(foreign, line, status))
+            self.assertNotIn("not match this store", self.shell(self.store, line))
+
+    def test_the_history_of_a_loop_needs_less_memory_than_its_versions(self) -> None:
+        for number in range(240):
+            revision = self.store.put(WEB, stored("apps/v1", "Deployment", {1: {7: number}, 99: "x" * 500_000}))
+
+        said = self.shell(self.store, f"{WITH_PEAK_KIB} martletctl resource history deploy/web -n shop --brief")
+        listed = re.findall(r"Revision (\d+)", said)
+        self.assertEqual(list(map(int, listed)), list(range(revision - 239, revision + 1)))
+        self.assertLess(int(said.split()[-1]), 128 << 10)
 
     def test_an_export_reports_what_it_lacks(self) -> None:
         def put(name: str, fields: dict[int, object], metadata: dict[int, object]) -> None:

@@ -149,7 +149,8 @@ class Commands(Case):
             revision = volume(name, policy)
         self.assertNotIn("kubectl", self.shell("martletctl deleted"))
         number = self.put("namespaces/shop", **ENDING)
-        for words, status in [("deleted", 0), ("undelete -n shop", 1), (f"undelete --deletion {number}", 1)]:
+        for words, status in [("deleted", 0), ("changes", 0), ("undelete -n shop", 1),
+                              (f"undelete --deletion {number}", 1)]:
             text = self.shell(f"martletctl {words}", status)
             self.assertRegex(text, r"^Warning: .*\n  kubectl patch pv doomed .*\n(?!  kubectl)")
         volume("doomed", "Retain")
@@ -217,4 +218,8 @@ class Commands(Case):
         self.await_backup(self.put("configmaps/shop/later"))
         names = ["old"]
         [command] = listed()
+        changes = self.shell(f"martletctl changes --backups '{self.backups}'")
+        self.assertIn(f"the store was restored to revision {moment}\n", changes)
+        self.assertNotIn("a gap", changes)
+        self.assertIn(command, changes)
         self.assertIn("Wrote 1 key", self.shell(command + " --yes"))

@@ -86,9 +86,9 @@ class Objects(Plane):
 
         command = f"martletctl changes --since {since} --backups {self.source}"
         *entries, total, hidden = self.sh(command).splitlines()
-        self.assertEqual([line.partition("Z  ")[2] for line in entries[::2]], [
+        self.assertEqual([line.partition("  ")[2] for line in entries[::2]], [
             "ingress shop/web deleted",
-            "configmap shop/cache modified by helm: data.size",
+            "Helm release shop/cache upgraded to revision 2: configmap shop/cache: data.size",
             "secret shop/web modified by kubectl-patch: data.password",
             "statefulset shop/db modified by kubectl: spec.replicas",
             "deployment shop/web modified by kubectl-set: spec.template.spec.containers[web].image"])
@@ -101,8 +101,8 @@ class Objects(Plane):
             self.assertIn("password: (9 bytes", text)
             self.assertNotIn(encoded("barracuda"), text)
 
-        for undo in [entries[1], entries[3]]:
-            self.sh(f"{undo} --yes --settle=0s")
+        self.sh(f"{entries[1]} --yes --settle=0s")
+        self.sh(entries[3])
         self.assertEqual(self.call("GET", f"{SHOP}/configmaps/cache")["data"], {"size": "small"})
         self.sh("kubectl -n shop get ingress web")
         self.assertIn("ingress shop/web created", self.sh(command))
@@ -111,7 +111,7 @@ class Objects(Plane):
         files = self.folder / "files"
         self.await_backup(self.store, self.place)
         said = self.sh(f"martletctl resource export {files} -n shop --from {self.source}")
-        for text in ["the Job runs again", "bound to the volume data", "3 Secrets", "2 replicasets.apps"]:
+        for text in ["the Job runs again", "bound to the volume data", "4 Secrets", "2 replicasets.apps"]:
             self.assertIn(text, said)
         for resource, names in [("pods", {"alone"}), ("endpoints", {"headless"}), ("serviceaccounts", {"web"}),
                                 ("configmaps", {"web", "owned", "cache"})]:
