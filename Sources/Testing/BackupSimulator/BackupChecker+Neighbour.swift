@@ -49,13 +49,13 @@ extension BackupChecker {
         let isReplaced = member.cluster.leader != nil && member.cluster.leader !== member
         guard !isReplaced else { return }
 
-        if usage.incrementalBytes > SharedDisk.smallBytes, !disk.fitsSnapshot(freeBytes: leftBytes) {
+        let isLarge = usage.incrementalBytes > SharedDisk.smallBytes
+        if isLarge, !disk.fitsSnapshot(freeBytes: leftBytes) {
             throw violation("resume", "which take the room for a snapshot")
         }
 
         let isLeading = member.cluster.leader === member && process.chainTerm == process.term
         let canThin = isLeading && world.now - process.failureTime > Self.retryMilliseconds
-        let isLarge = usage.incrementalBytes > 2 * SharedDisk.smallBytes
         let wouldRegain = usage.freeBytes + usage.incrementalBytes - SharedDisk.snapshotBytes > disk.imageBytes
         if canThin, isLarge, wouldRegain, leftBytes < disk.imageBytes {
             throw violation("images", "although a thinning would keep \(disk.imageBytes) free")

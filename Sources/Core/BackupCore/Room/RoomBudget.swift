@@ -47,10 +47,10 @@ struct RoomBudget {
         }
     }
 
-    /// The kubelet's own cleaning keeps many healthy disks near the soft limit, so that one needs a larger history.
+    /// The kubelet's own cleaning keeps many disks near the soft limit, so extra snapshots do not count there.
     func givesWay(for limit: RoomLimit) -> Bool {
         guard limit.isSoft else { return isLarge }
-        return incrementalBytes + waitingBytes > 2 * disk.smallBytes
+        return incrementalBytes + waitingBytes > disk.smallBytes
     }
 
     func removableBytes(for limit: RoomLimit) -> Int {
