@@ -34,7 +34,7 @@ struct ExportCommand: AsyncParsableCommand {
         help: "Export the state right after this revision, and not the newest.")
     var rev: Int64?
 
-    @Option(help: "Export the state of backups at this time: RFC 3339, or a duration such as \"2h ago\".")
+    @Option(help: ArgumentHelp("Export the state of backups at this time, such as \(GivenTime.examples)."))
     var toTime: String?
 
     @Flag(help: "Also export what a cluster creates by itself, such as Events and the Pods of a Deployment.")

@@ -27,7 +27,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Leave out the versions before this time: RFC 3339, or a duration such as 2h.", valueName: "time"))
+            "Leave out the versions before this time, such as \(GivenTime.examples).", valueName: "time"))
     var since: String?
 
     @Option(

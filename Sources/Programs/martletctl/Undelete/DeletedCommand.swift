@@ -18,7 +18,7 @@ struct DeletedCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "List the deletions in backups from this time on: RFC 3339, or a duration such as 2h; the last day of the "
+            "List the deletions in backups from this time on, such as \(GivenTime.examples); the last day of the "
                 + "backups by default.", valueName: "time"))
     var since: String?
 
