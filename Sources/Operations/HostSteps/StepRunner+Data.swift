@@ -14,7 +14,11 @@ extension StepRunner {
         for directory in [HostPath.data, layout.log] where !directory.isEmpty {
             try moveAside(directory, topic: "store")
         }
-        // The Leases in the volatile store belong to the old data. Their directory is usually a mount point.
+        emptyVolatileStore()
+    }
+
+    /// The Leases in the volatile store belong to the old data. Their directory is usually a mount point.
+    private func emptyVolatileStore() {
         let volatile = "/run/martlet-volatile"
         for name in HostFiles.names(in: volatile) { SystemFileSystem().removeTree("\(volatile)/\(name)") }
     }
@@ -90,6 +94,7 @@ extension StepRunner {
             try restore.run(progress: { _, _, _ in }, warn: { Output.error("Warning: \($0)") })
         }
 
+        emptyVolatileStore()
         if let file = order.keyFile { try replaceKeyFile(by: file) }
 
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
