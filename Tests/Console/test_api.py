@@ -131,7 +131,8 @@ class Figures(Case):
             self.assertEqual(json.loads(member.ctl("du", "-w", "json", "--interval=0s").stdout),
                              member.api("usage", since=usage["revision"]))
             self.assertEqual(member.api("versions", key="/registry/events/a/0"),
-                             {"versions": [{"revision": last + 1, "version": 1, "lastRevision": last + 1}], "next": last})
+                             {"versions": [{"revision": last + 1, "version": 1, "lastRevision": last + 1}],
+                              "next": last})
             self.assertEqual(member.api("versions", key="/registry/events/a/0", revision=last)["versions"],
                              [{"revision": 9, "version": 0, "lastRevision": last},
                               {"revision": 2, "version": 1, "lastRevision": 8}])

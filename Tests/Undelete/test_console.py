@@ -41,7 +41,8 @@ class Console(BrowserCase, Plane):
         self.create(DEFINITIONS, "gadgets.example.com", spec={
             "group": "example.com", "scope": "Cluster", "names": {"plural": "gadgets", "kind": "Gadget"},
             "versions": [{"name": "v1", "served": True, "storage": True,
-                          "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]})
+                          "schema": {"openAPIV3Schema": {"type": "object",
+                                                         "x-kubernetes-preserve-unknown-fields": True}}}]})
         eventually(self.call, "GET", GADGETS)
         self.create(GADGETS, "web", apiVersion="example.com/v1", kind="Gadget", spec={"size": 1})
         eventually(self.call, "GET", "/api/v1/namespaces/default")
