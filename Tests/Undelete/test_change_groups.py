@@ -57,6 +57,7 @@ class ChangeGroups(Plane):
         for names in ["ab", "cd"]:
             for name in names:
                 self.put(f"configmaps/shop/{name}", "kubectl")
+                self.seconds += 20
             self.seconds += 10
 
         report = self.report("-A")

@@ -47,7 +47,7 @@ final class ChangeRun {
         case .helm(let operation) where operation.version != nil: return true
         // One command writes each object once, so a second write is the next command.
         case .manager where later.keys.contains(where: keys.contains): return false
-        default: return !timeline.isPause(from: last, to: later.first)
+        default: return !timeline.separatesWrites(from: last, to: later.first)
         }
     }
 
@@ -98,5 +98,17 @@ struct RunTracker {
         firstRuns = [:]
         latestRuns = [:]
         timeline = Timeline()
+    }
+}
+
+extension Timeline {
+    /// A write can wait ten seconds for a webhook or a stalled disk, on a host that its own rollouts keep busy.
+    private static let writePauseSeconds = 30
+
+    /// True if two writes are too far apart for one command. They need a longer pause than deletions, which have no
+    /// manager to tell commands apart.
+    func separatesWrites(from earlier: Moment, to later: Moment) -> Bool {
+        guard let first = earlier.seconds, let second = later.seconds else { return isPause(from: earlier, to: later) }
+        return abs(second - first) >= Self.writePauseSeconds
     }
 }

@@ -131,7 +131,7 @@ struct HelmLog {
 
         // The rest is a guess. A record can stay pending for days, so Helm must also have written just now.
         guard !change.isInGap else { return nil }
-        let active = running.filter { !timeline.isPause(from: $0.value, to: change.moment) }
+        let active = running.filter { !timeline.separatesWrites(from: $0.value, to: change.moment) }
         if let named {
             // A rollback would bring back an empty claim, so such a deletion is left to `undelete`.
             guard active[named] != nil, !(change.isDeletion && change.location.holdsData) else { return nil }
