@@ -65,7 +65,8 @@ import Testing
 
         let seen = try await runDecoding(exportingTo: directory.root)
 
-        #expect(seen == ["ConfigMap web", "#15 is field 15 at depth 0", "omitted: 1", "secrets: 1"])
+        // An export omits only what an API server has stored as protobuf, so it keeps the owned Secret.
+        #expect(seen == ["ConfigMap web", "#15 is field 15 at depth 0", "omitted: 0", "secrets: 1"])
     }
 
     @Test("the manual's Widget example is a whole file that runs")
