@@ -27,6 +27,7 @@ class Terminating(Stored):
         revision = self.claim(**OWNED, **ENDING)
         self.member.ctl("compact", revision)
 
+        self.assertIn("calls its deletion off", self.ctl("revert pvc data -n shop --to-revision 2", status=1))
         self.assertIn("The deletion is called off", self.ctl("undelete pv disk"))
         self.assertEqual(self.revision(self.member), revision)
 

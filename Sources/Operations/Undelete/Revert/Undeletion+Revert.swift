@@ -13,7 +13,12 @@ extension Undeletion {
                 "\(registry.title(of: key)) does not exist: `martletctl undelete` brings back a deleted object")
         }
         if live.values.contains(where: \.isTerminating) {
-            try await refuseTerminating(guarded, live: live, precaution: try await target.warnOfVolumes())
+            let precaution = try await target.warnOfVolumes()
+            guard try await withoutDeletion(current).isEmpty else {
+                throw UndeleteError.failure(
+                    "\(registry.title(of: key)) is terminating: `martletctl undelete` calls its deletion off")
+            }
+            try await refuseTerminating(guarded, live: live, precaution: precaution)
         }
 
         let newest = try await target.keys(withPrefix: key).revision
