@@ -49,10 +49,16 @@ class Growth(AnsibleCase):
         self.play()
 
         self.expect_voters(first, 3)
+        self.expect_no_change("--check")
+
         self.install_k3s(first)
         self.assertEqual(first.run(UID), uid)
         self.expect_all_writes(last, first)
-        self.expect_no_change("--check")
+
+        # The new k3s has flags for the settings that it has inherited, so one more run has duplicates to remove.
+        output = self.play("--check")
+        self.assertEqual(self.changed_hosts(output), [address(first.name)])
+        self.assertIn("remove /etc/rancher/k3s/config.yaml.d/martlet-shared.yaml", output)
 
     def test_one_server_gets_a_second_and_a_third_vote(self) -> None:
         first, second, nas = [self.add_host(name) for name in NAMES]
