@@ -74,7 +74,7 @@ class Console(BrowserCase, Plane):
         entries = self.paint(path, "saffron")["metadata"]["managedFields"]
         [time] = [entry["time"] for entry in entries if entry["manager"] == "saffron"]
         self.open_key(key)
-        self.shows(f"Written by saffron at {time[:10]} {time[11:19]} UTC", ".writer")
+        self.shows(f"Written by saffron at {time[:10]} {time[11:19]} +0000", ".writer")
         self.shows("saffron", "ins")
         self.assertNotIn("manage", self.text(".lines"))
 

@@ -71,8 +71,8 @@ static const struct {
 } files[] = {
     ENTRY(index, html), ENTRY(console, css), ENTRY(icon, svg), ENTRY(main, js), ENTRY(api, js),
     ENTRY(dom, js), ENTRY(format, js), ENTRY(cluster, js), ENTRY(plots, js), ENTRY(store, js),
-    ENTRY(keys, js), ENTRY(values, js), ENTRY(kubernetes, js), ENTRY(diff, js), ENTRY(dygraph, js),
-    ENTRY(commands, js), ENTRY(managers, js),
+    ENTRY(keys, js), ENTRY(values, js), ENTRY(kubernetes, js), ENTRY(diff, js), ENTRY(commands, js),
+    ENTRY(managers, js), ENTRY(dygraph, js),
 };
 
 const unsigned char *martlet_console_file(const char *name, size_t *count) {
