@@ -1,4 +1,4 @@
-"""A looping and a leaking client on a real member, whose clock jumps ahead by five minutes at a time."""
+"""A looping and a leaking client on a real member, whose clock jumps ahead by minutes at a time."""
 import glob
 import json
 
@@ -32,9 +32,9 @@ class Workload(Case):
         }
         self.launch([self.member])
 
-    def pass_period(self):
+    def pass_time(self, seconds):
         """Moves the clock, and waits for the member's next sample."""
-        self.seconds += 300
+        self.seconds += seconds
         draft = self.folder / "next-clock"
         draft.write_text(f"+{self.seconds}")
         draft.replace(self.clock)
@@ -48,9 +48,10 @@ class Workload(Case):
         for period in range(16):
             for _ in range(15):
                 self.member.put(LOOPING_KEY, stored_object("looper", 1_400_000))
-            # The jump leaves a period one sample in place of sixty, and that has only the newest writes.
+            # A sample has only the newest writes, and the jumps leave few samples. So each client gets its own.
+            self.pass_time(150)
             self.member.put(f"/registry/jobs/shop/run-{period}", stored_object("leaker", 1_400_000))
-            self.pass_period()
+            self.pass_time(150)
 
         problems = self.problems()
         self.assertIn(f"The busiest object is {LOOPING_KEY}, written by looper.", problems["heavy-writes"])
@@ -62,7 +63,7 @@ class Workload(Case):
         self.assertIn("heavy-writes", public)
         self.assertNotIn("/registry/", public)
 
-        self.pass_period()
-        self.pass_period()
+        self.pass_time(300)
+        self.pass_time(300)
         self.assertNotIn("heavy-writes", self.problems())
         self.assertNotIn("store-grows", self.problems())
