@@ -36,14 +36,15 @@ extension ClusterTests {
             return all.filter { disk, victims in Soak.isOn || disk == .log || victims == .leader }
         }
 
-        private static let checks = ["/health", "Status", "metrics", "endpoint health", "doctor"]
+        private static let checks = ["/health", "Status", "metrics", "endpoint health"]
 
         @Test("a member is unhealthy if no write commits or its own disk stalls", arguments: faults)
         func crossed(disk: Disk, victims: Victims) async throws {
             try await withCluster(victims.clusterSize, TestCluster.rareElections, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 let stalled = victims.among(leader, followers)
-                let keepsQuorum = disk == .store || 2 * stalled.count < victims.clusterSize
+                let isMinority = 2 * stalled.count < victims.clusterSize
+                let keepsQuorum = disk == .store || isMinority
 
                 for member in stalled { try member.slowDisk?.set(sync: .seconds(3600), only: disk.rawValue) }
                 #expect(try await commitsWrite(leader, patient: keepsQuorum) == keepsQuorum)
@@ -53,7 +54,9 @@ extension ClusterTests {
 
                 for member in cluster.members {
                     let isHealthy = keepsQuorum && !stalled.contains { $0 === member }
-                    try await expectVerdicts(on: member, isHealthy: isHealthy)
+                    try await expect(Self.checks, at: member, isHealthy: isHealthy)
+                    // The doctor also judges the cluster, and counts on no member with a stalled store.
+                    try await expect(["doctor"], at: member, isHealthy: isHealthy && isMinority)
                     for path in ["/livez", "/health?serializable=true"] {
                         #expect(try await passes(path, at: member), "\(path)")
                     }
@@ -65,7 +68,9 @@ extension ClusterTests {
 
                 for member in stalled { try member.slowDisk?.reset() }
                 try await surely { try await leader.client.put("after", "1") }
-                for member in cluster.members { try await expectVerdicts(on: member, isHealthy: true) }
+                for member in cluster.members {
+                    try await expect(Self.checks + ["doctor"], at: member, isHealthy: true)
+                }
             }
         }
 
@@ -145,10 +150,13 @@ extension ClusterTests {
             try await member.server.waitForLog(text)
         }
 
-        private func expectVerdicts(on member: TestMember, isHealthy: Bool) async throws {
-            for check in Self.checks {
+        private func expect(_ checks: [String], at member: TestMember, isHealthy: Bool) async throws {
+            for check in checks {
                 try await eventually("\(check) finds \(member.name) healthy: \(isHealthy)") {
-                    try await passes(check, at: member) == isHealthy
+                    if try await passes(check, at: member) == isHealthy { return true }
+
+                    try await Task.sleep(for: .milliseconds(200))
+                    return false
                 }
             }
         }
