@@ -167,7 +167,7 @@ class K3sUpgrade(HostCase):
         self.assertIn("`token: TOKEN` in /etc/rancher/k3s/config.yaml", advice)
         host.run('mkdir -p /etc/rancher/k3s; echo "token: $(cat old-token)" >>/etc/rancher/k3s/config.yaml')
 
-        history = re.search(r"--history \w+", advice)[0]
+        history = re.search(r"--history \w+", self.refused(host, "martletctl restore of-k3s --yes"))[0]
         self.assertIn("the token decrypts", self.command(host, f"martletctl restore of-k3s --yes {history}"))
         self.expect("saved")
 

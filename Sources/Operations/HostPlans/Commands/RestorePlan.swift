@@ -87,6 +87,12 @@ extension HostPlan {
         try host.checkHandMadeToken(against: inheritance.k3sToken)
         try host.checkPorts()
 
+        // The steps of `setup` would ask for a recovery file, which a cluster on k3s' own etcd never had.
+        let lacksToken = backup.hasK3sData && inheritance.k3sToken.isEmpty
+        if backup.isWrittenByEtcd, lacksToken, host.hasK3sOwnData {
+            throw PlanRefusal("k3s needs the token of this snapshot, and \(backup.textOfToken)")
+        }
+
         // Only a server that is new to this cluster gets k3s' settings from the backup.
         let transfer = backup.server.map { ServerTransfer(record: $0, host: host, takesManifests: true) }
         let isNewServer = host.isNewServer(of: backup)

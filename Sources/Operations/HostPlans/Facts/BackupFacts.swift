@@ -93,7 +93,7 @@ package struct BackupFacts: Sendable {
         return lines + warnings.map { Line("warning", $0) } + newerData
     }
 
-    private var textOfToken: String {
+    var textOfToken: String {
         if k3sToken != nil { return "the token decrypts its data" }
 
         let lack = "no known token decrypts its data"
