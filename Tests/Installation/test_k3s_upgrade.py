@@ -1,7 +1,6 @@
 """An upgrade of k3s goes wrong, and is undone. `make test-k3s` runs this on a real k3s."""
 import base64
 import json
-import re
 import unittest
 
 from hosts import NAMES
@@ -167,8 +166,7 @@ class K3sUpgrade(HostCase):
         self.assertIn("`token: TOKEN` in /etc/rancher/k3s/config.yaml", advice)
         host.run('mkdir -p /etc/rancher/k3s; echo "token: $(cat old-token)" >>/etc/rancher/k3s/config.yaml')
 
-        history = re.search(r"--history \w+", self.refused(host, "martletctl restore of-k3s --yes"))[0]
-        self.assertIn("the token decrypts", self.command(host, f"martletctl restore of-k3s --yes {history}"))
+        self.assertIn("the token decrypts", self.command(host, "martletctl restore of-k3s --yes"))
         self.expect("saved")
 
     @is_long
