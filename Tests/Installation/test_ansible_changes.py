@@ -61,7 +61,7 @@ class Changes(AnsibleCase):
         self.expect_failure("Not all members are healthy", "--limit 'server[2]'")
         self.assertEqual(self.third.server_pid(), processes[2])
 
-        self.second.run(f"rm {BROKEN}")
+        self.second.run(f"rm {BROKEN}; systemctl daemon-reload")
         self.play()
         self.assertEqual(self.third.run(VERSION), new)
         for host, process in zip(self.hosts, processes, strict=True):
