@@ -1,6 +1,7 @@
 """A night of accidents under a real control plane, undone with only the commands that `changes` prints.
 
 If K3S names a k3s binary, that is the control plane. It needs root, and a network namespace with a default route.
+k3s 1.22 leaves some writes without a manager, so the apply has two entries there, and the check for one fails.
 """
 import json
 import os
