@@ -108,6 +108,8 @@ class EmbeddedEtcd(HostCase):
             systemctl daemon-reload
             processes=$(cat /sys/fs/cgroup/{{,*/}}system.slice/k3s.service/cgroup.procs 2>/dev/null || true)
             {ETCD} put /last write; kill -KILL $processes
+            # The unit stops being active with its main process, while a dying etcd still holds its lock.
+            for process in $processes; do tail --pid $process --sleep-interval 0.1 --follow /dev/null; done
         """)
         eventually(host.run, STOPPED)
         restore, _ = blocks(MOVES, "From embedded etcd by hand")
