@@ -55,10 +55,8 @@ class Growth(AnsibleCase):
         self.assertEqual(first.run(UID), uid)
         self.expect_all_writes(last, first)
 
-        # The new k3s has flags for the settings that it has inherited, so one more run has duplicates to remove.
-        output = self.play("--check")
-        self.assertEqual(self.changed_hosts(output), [address(first.name)])
-        self.assertIn("remove /etc/rancher/k3s/config.yaml.d/martlet-shared.yaml", output)
+        # The new k3s repeats the inherited settings as flags, as under k3s-ansible.
+        self.expect_no_change()
 
     def test_one_server_gets_a_second_and_a_third_vote(self) -> None:
         first, second, nas = [self.add_host(name) for name in NAMES]

@@ -41,7 +41,10 @@ class WholeServer(HostCase):
         (new.home / "copy.key").write_text((old.home / "martlet-recovery.key").read_text())
         output = self.command(new, f"martletctl restore {BACKUPS} --key copy.key --yes")
         self.assertIn("INSTALL_K3S_VERSION=v1.", output)
-        new.install_k3s(is_bare=True)
+        self.assertIn("service-cidr: '10.96.0.0/16'", new.run(f"cat {K3S_SETTINGS}/martlet-shared.yaml"))
+
+        # The installer repeats that network, and k3s would exit if it got both.
+        new.install_k3s("--service-cidr 10.96.0.0/16", is_bare=True)
         self.expect_same_server(new)
         self.assertLess(objects, new.objects())
         self.assertEqual(new.run(f"cat {SERVER}/manifests/own.yaml.skip"), "skip")

@@ -5,7 +5,7 @@ import MartletHostPlans
 import MartletKine
 import MartletToolSupport
 
-/// The work that is possible only after k3s has run on the store. k3s' unit runs it after each start, and the doctor's
+/// The work that is possible only once k3s is installed. k3s' unit runs it around each start, and the doctor's
 /// timer before each check. It writes nothing unless something has changed.
 package enum ServerUpkeep {
     /// - Parameter isBeforeStart: True if k3s is about to start. Only a change of its binary is saved then.
@@ -18,7 +18,10 @@ package enum ServerUpkeep {
         let host = try HostInspector.files()
         let isSetUp = host.state.isSetUp && host.state.progress.isSettled
         let k3sUsesStore = host.files[.k3sTLS] != nil && host.k3s.endpoints == [HostRecord().endpoint]
-        guard isSetUp, k3sUsesStore, host.k3s.token != nil, try UnitState(.k3s).isRunning else { return }
+        guard isSetUp, k3sUsesStore else { return }
+
+        if isBeforeStart { try await StepRunner(on: host).run(host.droppingRepeatedSettings[...]) }
+        guard host.k3s.token != nil, try UnitState(.k3s).isRunning else { return }
 
         if !isBeforeStart {
             _ = try KineBlock.place(at: host.layout.sqlite)

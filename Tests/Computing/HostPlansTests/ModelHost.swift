@@ -283,6 +283,8 @@ struct ModelHost: Sendable {
             var setting = K3sFacts.Setting(
                 origin: origin, name: String(line.prefix { $0 != ":" && $0 != "+" }), values: values)
             setting.isOwn = true
+            // The inspector reads the token's file.
+            if setting.name == "agent-token-file" { setting.values = [found.files[.k3sAgentToken] ?? ""] }
             setting.appends = values.isEmpty
             found.k3s.settings.append(setting)
         }

@@ -122,6 +122,29 @@ import Testing
         #expect(k3s.list("disable").sorted() == ["servicelb", "traefik"])
     }
 
+    @Test func aLaterInstallerMayRepeatAnInheritedSetting() throws {
+        var host = try run(try restore(on: .bare), on: .bare)
+        #expect(host.found.droppingRepeatedSettings.isEmpty)
+
+        host.set("service-cidr", "10.96.0.0/16", in: K3sFacts.unitOrigin)
+        let before = try #require(host.found.files[.k3sShared])
+        let after = before.replacing("service-cidr: '10.96.0.0/16'\n", with: "")
+        #expect(host.found.droppingRepeatedSettings == [.write(.k3sShared, after)])
+
+        let started = host.changed { $0.found.k3s.token = "theirs" }
+        #expect(started.found.droppingRepeatedSettings.isEmpty)
+
+        let edited = host.changed { $0.found.files[.k3sShared] = before + "# The user's comment.\n" }
+        #expect(edited.found.droppingRepeatedSettings.isEmpty)
+    }
+
+    @Test func aLaterInstallersOtherValueLeavesTheInheritedOneForTheDoctor() throws {
+        var host = try run(try restore(on: .bare), on: .bare)
+        host.set("service-cidr", "10.97.0.0/16", in: K3sFacts.unitOrigin)
+
+        #expect(host.found.droppingRepeatedSettings.isEmpty)
+    }
+
     @Test func theUsersFilesInTheDirectoriesOfK3sStayAndComeBack() throws {
         let host = ModelHost.onSQLite.changed { $0.found.k3s.usersFiles = ["tls/oidc.crt"] }
         #expect(try run(try restore(on: host), on: host).done.contains(.moveAsideK3s(keeping: ["tls/oidc.crt"])))

@@ -226,7 +226,8 @@ struct HostGoal {
         let connection = servesK3s ? host.writing(.k3sTLS, HostFile.k3sTLS.fixedText) : []
         let timers: String? = isOneOfSeveral ? elections.fileText : nil
         let electing: [Step] = timers.map { host.writing(.k3sElections, $0) } ?? host.removing([.k3sElections])
-        return k3sSharedSteps + electing + host.removing(unwanted) + connection
+        let shared: [Step] = host.inheriting(servesK3s ? k3sSettings : SharedSettings())
+        return shared + electing + host.removing(unwanted) + connection
     }
 
     /// The changes that need the running stores.
@@ -259,18 +260,6 @@ struct HostGoal {
         let text = Settings(["K3S_TOKEN": recovery.k3sToken]).text
         return dropIn + (isNeeded ? host.writing(.k3sToken, text) : host.removing([.k3sToken]))
             + host.removing([.k3sEarlierToken])
-    }
-
-    private var k3sSharedSteps: [Step] {
-        var lacking = servesK3s ? k3sSettings.settings : [:]
-        guard !lacking.isEmpty else { return host.removing([.k3sShared, .k3sAgentToken]) }
-
-        let secret = lacking.removeValue(forKey: SharedSettings.agentToken)
-        if secret != nil { lacking["agent-token-file"] = [HostFile.k3sAgentToken.rawValue] }
-        let head =
-            "# Written by martletctl: all servers of this cluster need these settings. You may change them here.\n"
-        return (secret.map { host.writing(.k3sAgentToken, $0[0] + "\n") } ?? [])
-            + host.writing(.k3sShared, head + ServerRecord.yaml(lacking))
     }
 
     /// Returns the saved server settings that this host should get; nil if it has its settings already.

@@ -137,7 +137,7 @@ struct ServerTransfer {
         let install = "INSTALL_K3S_VERSION=\(record.release)"
         return host.installed.contains(.k3s)
             ? "is \(host.k3s.version) here, and \(version) in the cluster. Its installer takes \(install)"
-            : "install it with \(install), and without the flags that it gets from this command"
+            : "install it with \(install)"
     }
 }
 
@@ -145,5 +145,31 @@ extension HostFacts {
     /// Notes the content of a file that a record names.
     package mutating func note(file path: String, _ content: [UInt8]?) {
         checksums[path] = content.map(ServerRecord.File.checksum)
+    }
+
+    /// Returns the steps that give k3s exactly these shared settings through martletctl's file.
+    func inheriting(_ shared: SharedSettings) -> [Step] {
+        var settings: [String: [String]] = shared.settings
+        guard !settings.isEmpty else { return removing([.k3sShared, .k3sAgentToken]) }
+
+        let secret: [String]? = settings.removeValue(forKey: SharedSettings.agentToken)
+        if secret != nil { settings["agent-token-file"] = [HostFile.k3sAgentToken.rawValue] }
+        let head: String =
+            "# Written by martletctl: all servers of this cluster need these settings. You may change them here.\n"
+        return (secret.map { writing(.k3sAgentToken, $0[0] + "\n") } ?? [])
+            + writing(.k3sShared, head + ServerRecord.yaml(settings))
+    }
+
+    /// The steps before the first start of a k3s that was installed after `join` or `restore`. They drop the inherited
+    /// settings that its installer has repeated, because k3s exits if it gets a list of networks twice.
+    package var droppingRepeatedSettings: [Step] {
+        var inherited: SharedSettings = k3s.inheritedShared
+        let isFirstStart: Bool = k3s.token == nil
+        let hasUsersAdditions: Bool = !inheriting(inherited).isEmpty
+        guard isFirstStart, !hasUsersAdditions else { return [] }
+
+        let handMade: [String: String] = k3s.handMadeShared.entries
+        inherited.entries = inherited.entries.filter { handMade[$0.key] != $0.value }
+        return inheriting(inherited)
     }
 }

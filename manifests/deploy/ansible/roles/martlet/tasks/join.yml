@@ -40,13 +40,3 @@
     - name: Show the output of join
       ansible.builtin.debug:
         var: martlet_join.lines
-
-- name: Warn of networks that k3s would get twice
-  ansible.builtin.debug:
-    msg: >-
-      This server has inherited the cluster's networks, and k3s exits if it also gets them as flags. Before you run
-      k3s-ansible, move them from extra_server_args to server_config_yaml.
-  when:
-    - martlet_is_server
-    - hostvars[martlet_plan.inviter].martlet_inspection.host.clusterUID != ''
-    - extra_server_args | default('') is search('--(cluster|service)-cidr')
