@@ -27,25 +27,14 @@ extension Store {
     }
 }
 
-/// A Lease as an API server has stored it. Source: Kubernetes' `coordination/v1.Lease` (fields: 2 spec { 4 renewTime
-/// { 1 seconds } }), in the envelope that `ObjectHeader` describes.
+/// A Lease as an API server has stored it.
 enum StoredLease {
     /// The times that a set clock shows, and that fit into a backup's name: the years 2000 to 9999.
     private static let plausibleSeconds = UTCTime.setClockMin..<253_402_300_800
 
     static func renewalSeconds(_ bytes: [UInt8]) -> Int? {
-        var seconds: Int?
-        if ObjectHeader.isProtobuf(bytes) {
-            let times = [2, 2, 4].reduce([bytes[4...]]) { StoredNode.fields($1, in: $0) }
-            _ = ProtobufFields.forEach(in: times.first ?? []) { number, field in
-                if number == 1, case .number(let value) = field { seconds = Int(exactly: value) }
-                return true
-            }
-        } else if let text = (try? JSONValue(parsing: bytes))?["spec"]?["renewTime"]?.string {
-            seconds = UTCTime.parse(text)
-        }
-
-        guard let seconds, plausibleSeconds.contains(seconds) else { return nil }
-        return seconds
+        let spec: JSONValue? = (try? DecodedObject(bytes))?.object.fields["spec"]
+        guard let text = spec?["renewTime"]?.string, let seconds = UTCTime.parse(text) else { return nil }
+        return plausibleSeconds.contains(seconds) ? seconds : nil
     }
 }

@@ -195,7 +195,8 @@ import Testing
             let json = #"{"metadata":{"name":"a"},"status":{"conditions":[{"type":"Ready","status":"\#(ready)"}]}}"#
             let label = field(11, field(1, Array("node-role.kubernetes.io/control-plane".utf8)) + field(2, []))
             let condition = field(4, field(1, Array("Ready".utf8)) + field(2, Array(ready.utf8)))
-            let protobuf = Array("k8s\0".utf8) + field(2, field(1, label) + field(3, condition))
+            let type = field(1, field(1, Array("v1".utf8)) + field(2, Array("Node".utf8)))
+            let protobuf = Array("k8s\0".utf8) + type + field(2, field(1, label) + field(3, condition))
 
             #expect(StoredNode(Array(json.utf8))?.isDown == isDown)
             #expect(StoredNode(Array(json.utf8))?.isServer == false)

@@ -12,7 +12,8 @@ import Testing
 
     @Test func aLeaseTellsItsRenewalInBothEncodings() {
         func json(_ time: String) -> [UInt8] { Array(#"{"spec":{"renewTime":"\#(time)"}}"#.utf8) }
-        let protobuf: [UInt8] = [0x6b, 0x38, 0x73, 0, 0x12, 10, 0x12, 8, 0x22, 6, 0x08, 0x80, 0xe2, 0xcf, 0xaa, 0x06]
+        let magicAndType = Array("k8s\0\u{0a}\u{1f}\u{0a}\u{16}coordination.k8s.io/v1\u{12}\u{05}Lease".utf8)
+        let protobuf: [UInt8] = magicAndType + [0x12, 10, 0x12, 8, 0x22, 6, 0x08, 0x80, 0xe2, 0xcf, 0xaa, 0x06]
 
         #expect(StoredLease.renewalSeconds(json("2023-11-14T22:13:20.500000Z")) == 1_700_000_000)
         #expect(StoredLease.renewalSeconds(protobuf) == 1_700_000_000)
