@@ -7,10 +7,10 @@ import time
 from pathlib import Path
 
 import yaml
+from host_case import HostCase
 from hosts import address
 from k3s_hosts import K3sHost
 from support import PACKAGES, ROOT, blocks, run
-from test_walk import HostCase
 from waiting import eventually
 
 INVENTORY, COMMANDS = blocks("docs/getting-started/ansible.md", "Run the playbook")

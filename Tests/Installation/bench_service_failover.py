@@ -12,10 +12,10 @@ from dataclasses import dataclass
 import yaml
 
 from containers import Container
+from host_case import BACKUPS, HostCase
 from hosts import NAMES, address
 from pod_hosts import BUSYBOX, PodHost
 from support import run
-from test_walk import BACKUPS, HostCase
 from waiting import eventually
 
 ROUNDS = int(os.environ.get("ROUNDS", "3"))

@@ -21,12 +21,12 @@ from typing import Any
 import yaml
 
 from containers import ARCHIVE
+from host_case import HostCase
 from hosts import NAMES, address
 from k3s_hosts import REAL_K3S
 from kubelet_hosts import API_SERVER, DIRECTORY, KubeletHost
 from pod_hosts import BUSYBOX, pod_network
 from support import CACHE, ROOT, blocks, run
-from test_walk import HostCase
 from waiting import eventually
 
 NODE = NAMES[0]

@@ -2,9 +2,9 @@
 import json
 
 from ansible_hosts import TOKEN, AnsibleCase
+from host_case import BACKUPS
 from hosts import NAMES
 from k3s_hosts import UID
-from test_walk import BACKUPS
 
 
 class NewServers(AnsibleCase):

@@ -1,8 +1,8 @@
 """The playbook changes, upgrades and repairs a cluster of three, under a writer."""
 from ansible_hosts import AnsibleCase
+from host_case import is_long
 from hosts import NAMES
 from support import PACKAGES
-from test_embedded_etcd import is_long
 
 VERSION = "dpkg-query --show --showformat '${Version}' martlet"
 BROKEN = "/etc/systemd/system/martlet.service.d/broken.conf"

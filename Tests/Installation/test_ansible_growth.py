@@ -4,11 +4,10 @@ import http.server
 import threading
 
 from ansible_hosts import PLAY, PLAY_SECONDS, AnsibleCase
+from host_case import is_long, marked
 from hosts import NAMES, address
 from k3s_hosts import UID, K3sHost
 from support import ROOT
-from test_embedded_etcd import is_long
-from test_walk import marked
 
 
 @is_long

@@ -2,8 +2,8 @@
 import json
 
 from ansible_hosts import TOKEN, AnsibleCase
+from host_case import is_long
 from hosts import NAMES, address
-from test_embedded_etcd import is_long
 
 OTHER_DATA = "do not all have the same cluster's data"
 

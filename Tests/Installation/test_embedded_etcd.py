@@ -2,13 +2,11 @@
 import json
 import os
 import re
-import unittest
 
+from host_case import BACKUPS, BREAK_SERVICE, DOCTOR, K3S_SETTINGS, STORE, HostCase, is_long, marked
 from hosts import NAMES, address
 from k3s_hosts import REAL_K3S, UID, K3sHost
 from support import blocks, run
-from test_outcomes import BREAK_SERVICE, DOCTOR
-from test_walk import BACKUPS, K3S_SETTINGS, STORE, HostCase, marked
 from waiting import eventually
 
 MOVES = "docs/reference/k3s-migration-by-hand.md"
@@ -21,8 +19,6 @@ ETCD = (f"martletctl --endpoints https://127.0.0.1:2379 --cacert {KEYS}/server-c
 VOLATILE = "martletctl --endpoints unix:///run/martlet-volatile/martlet.sock"
 FINALIZERS = "k3s kubectl get nodes '--output=jsonpath={.items[*].metadata.finalizers}'"
 STOPPED = "! systemctl --quiet is-active k3s"
-
-is_long = unittest.skipUnless(os.environ.get("MARTLET_SOAK") or REAL_K3S, "make soak runs it")
 
 
 class EmbeddedEtcd(HostCase):

@@ -1,15 +1,14 @@
 """Other programs fill /run and the kubelet's disk."""
 import re
 
+from host_case import DOCTOR, HostCase
 from hosts import NAMES
 from k3s_hosts import K3sHost
-from test_walk import HostCase
 from waiting import eventually
 
 DIRECTORY = "/run/martlet-volatile"
 VOLATILE = f"martletctl --endpoints unix://{DIRECTORY}/martlet.sock --command-timeout 60s"
 LEASE = "/registry/leases/default/probe"
-DOCTOR = "martletctl doctor --ignore slow-disk,frequent-elections"
 PROCESSES = "systemctl show --value --property MainPID martlet martlet-volatile k3s"
 FILL_RUN = "mount -o remount,size=40m /run; cat /dev/zero >>/run/log.json || true"
 # These renewals write several times as much as the store has reserved. The log takes every page that becomes free.

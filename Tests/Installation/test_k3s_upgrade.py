@@ -3,11 +3,11 @@ import base64
 import json
 import unittest
 
+from host_case import BACKUPS, HostCase, is_long
 from hosts import NAMES
 from k3s_hosts import OWN_KEY, REAL_K3S, SECRETS, K3sHost
 from support import blocks
-from test_embedded_etcd import ETCD, FINALIZERS, SETUP, is_long
-from test_walk import BACKUPS, HostCase
+from test_embedded_etcd import ETCD, FINALIZERS, SETUP
 from waiting import eventually
 
 DOCTOR = "martletctl doctor || true"

@@ -1,25 +1,19 @@
 """A command that ends with 0 leaves k3s on the cluster of its plan. One that fails leaves k3s as it was."""
 import re
 
+from host_case import BACKUPS, BREAK_SERVICE, DOCTOR, K3S_SETTINGS, HostCase, marked
 from hosts import NAMES
 from k3s_hosts import K3sHost
 from support import blocks
-from test_walk import BACKUPS, K3S_SETTINGS, HostCase, marked
 from waiting import eventually
 
 SETUP = f"martletctl setup --yes --backup-to {BACKUPS}"
-DOCTOR = "martletctl doctor --ignore slow-disk,frequent-elections"
 UID = "k3s kubectl get namespace kube-system --output=jsonpath={.metadata.uid} --request-timeout=20s"
 SQLITE = "/var/lib/rancher/k3s/server/db/state.db"
 # The index keeps its entries, and now claims another column.
 DAMAGE_INDEX = f"""
     sqlite3 {SQLITE} 'CREATE INDEX damaged ON kine (name)' 'PRAGMA writable_schema = ON' \\
         "UPDATE sqlite_master SET sql = 'CREATE INDEX damaged ON kine (lease)' WHERE name = 'damaged'"
-"""
-BREAK_SERVICE = """
-    mkdir -p /etc/systemd/system/martlet.service.d
-    printf '[Service]\\nWorkingDirectory=/missing\\n' >/etc/systemd/system/martlet.service.d/broken.conf
-    systemctl daemon-reload
 """
 
 

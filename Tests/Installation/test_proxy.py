@@ -3,10 +3,10 @@ import http.server
 import ssl
 import threading
 
+from host_case import HostCase
 from hosts import NAMES
 from k3s_hosts import K3sHost
 from support import ROOT, run
-from test_walk import HostCase
 
 PROXY = "http://me:p%40ss@10.0.0.5:3128"
 # The host resolves this name to itself, where nothing listens.

@@ -2,11 +2,11 @@
 import unittest
 
 from containers import Container
+from host_case import BACKUPS, DOCTOR, HostCase
 from hosts import NAMES, address
 from k3s_hosts import REAL_K3S, K3sHost
 from support import run
-from test_released_host import DATA, DOCTOR, JOIN_BACKUP_GROUP, TAKE_OVER_DATA
-from test_walk import BACKUPS, HostCase
+from test_released_host import DATA, JOIN_BACKUP_GROUP, TAKE_OVER_DATA
 from waiting import eventually
 
 QUOTA = "123456789"

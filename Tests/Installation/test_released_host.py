@@ -2,14 +2,13 @@
 import json
 import unittest
 
+from host_case import BACKUPS, DOCTOR, K3S_SETTINGS, HostCase
 from k3s_hosts import REAL_K3S, SECRETS, K3sHost
 from support import PACKAGES, ROOT, run
-from test_walk import BACKUPS, K3S_SETTINGS, HostCase
 from waiting import eventually
 
 DATA = ROOT / "Tests/Network/ReleaseTests/Data"
 SERVER = "/var/lib/rancher/k3s/server"
-DOCTOR = "martletctl doctor --ignore slow-disk,frequent-elections"
 FROM_SQLITE = {"from-sqlite", "after-setup", "last"}
 FROM_ETCD = {"from-etcd", "after-shrinking", "last"}
 IS_ON_ETCD = f"test -d {SERVER}/db/etcd/member/wal -a ! -e {K3S_SETTINGS}/martlet-tls.yaml"

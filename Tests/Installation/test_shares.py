@@ -1,13 +1,13 @@
 """Backups on shares as they come, and on a disk that is not mounted."""
 import json
 
+from host_case import DOCTOR
 from hosts import NAMES
 from k3s_hosts import K3sHost
 from shares import SHARES, mount_share
 from support import Case, run
 from waiting import eventually
 
-DOCTOR = "martletctl doctor --ignore slow-disk,frequent-elections"
 WALKED = ["nfs", "nfs-with-groups", "all_squash", "smb"]
 
 

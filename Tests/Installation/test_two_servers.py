@@ -11,10 +11,10 @@ from collections.abc import Iterator
 import yaml
 
 from containers import Container
+from host_case import BACKUPS, STORE, HostCase
 from hosts import NAMES, address
 from k3s_hosts import REAL_K3S, K3sHost
 from support import blocks, run
-from test_walk import BACKUPS, STORE, HostCase
 from waiting import eventually
 
 K3S_PROCESS = "systemctl show --value --property InvocationID k3s"

@@ -4,10 +4,9 @@ import unittest
 import urllib.error
 import urllib.request
 
+from host_case import BACKUPS, DOCTOR, HostCase, marked
 from hosts import NAMES, address
 from k3s_hosts import REAL_K3S, UID, K3sHost, fill_etcd
-from test_outcomes import DOCTOR
-from test_walk import BACKUPS, HostCase, marked
 from waiting import eventually
 
 SERVER = "/var/lib/rancher/k3s/server"

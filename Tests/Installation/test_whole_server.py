@@ -1,9 +1,9 @@
 """A server with settings of its own dies, and comes back on a bare machine. `make test-k3s` runs this on a real k3s."""
 import json
 
+from host_case import BACKUPS, K3S_SETTINGS, HostCase
 from hosts import NAMES
 from k3s_hosts import AUDIT_POLICY, OWN_KEY, REAL_K3S, SECRETS, UID, K3sHost
-from test_walk import BACKUPS, K3S_SETTINGS, HostCase
 from waiting import eventually
 
 SERVER = "/var/lib/rancher/k3s/server"
