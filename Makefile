@@ -233,18 +233,20 @@ test-servers: libraries
 	@$(STEP) "build: test-servers" $(MAKE) --no-print-directory --jobs 2 test-programs server-downloads
 	@$(STEP) surface ./scripts/surface check $(RELEASE)
 	@$(STEP) link $(MAKE) --no-print-directory test-link
-	@$(STEP) network $(TEST) network --no-parallel $(call only,$(NETWORK))
-	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-suites test-conformance
+	@$(MAKE) --no-print-directory --jobs 3 --output-sync=target test-network test-suites test-conformance
 	@$(STEP) servers $(TEST) servers $(call only,$(SERVERS))
 	@$(STEP) "make cluster" ./scripts/cluster --check
 	@$(STEP) trace ./scripts/test-trace
 	@$(STEP) "build: make run" $(MAKE) --no-print-directory dev-build
 	@MARTLET_DOWNLOADS=none $(STEP) "make run" ./scripts/test-installation --pattern last_readme.py
 
-# The conformance suite runs one case at a time, and mostly waits, so these two run side by side.
+# The network's tests run one at a time, and the conformance suite mostly waits, so these three run side by side.
 CONFORM := $(RELEASE)/martlet-conformance --server-command $(RELEASE)/martlet --cases conformance/cases --quiet \
     --strict-watches
-.PHONY: test-suites test-conformance
+.PHONY: test-network test-suites test-conformance
+test-network:
+	@$(STEP) network $(TEST) network --no-parallel $(call only,$(NETWORK))
+
 test-suites:
 	@$(STEP) suites $(TEST) suites $(call only,$(SUITES))
 
