@@ -55,6 +55,7 @@ package struct BackupTurn: Sendable {
         self.member = member
         effects = BackupEffects()
         if schedule.isContinuous { noteRole() }
+        if room.waitingBytes != nil { room.storeBytesAtRelief = max(room.storeBytesAtRelief, member.storeBytes) }
 
         if case .responded(let responses) = event {
             let rules = peers.knownRules(member)

@@ -26,6 +26,8 @@ final class Rig {
     var dropsSnapshots = false
     /// Runs after each removal, before the turn hears of it.
     var afterRemoval: (() -> Void)?
+    /// Runs after each attempt to write a snapshot, before the turn hears of it.
+    var afterSnapshot: (() -> Void)?
     var peersNote = BackupNote.missing
     var lagNote = BackupNote.missing
     private(set) var status = BackupStatus.idle
@@ -141,7 +143,9 @@ final class Rig {
         case .measure: return .measured(room)
         case .send(let batches, let name):
             return put(name, bytes: batches.flatMap(\.entries).reduce(600) { $0 + $1.payload.count })
-        case .writeImage(let name): return put(name, bytes: member.storeBytes)
+        case .writeImage(let name):
+            defer { afterSnapshot?() }
+            return put(name, bytes: member.storeBytes)
         case .verify(let receipt) where refusesReadingSnapshots && receipt.name.kind == .snapshot:
             return .failed(BackupFailure(.other, "denied"))
         case .remove where refusesRemovals: return .failed(BackupFailure(.other, "denied"))

@@ -149,6 +149,22 @@ import Testing
         expectNewestStateWithoutDamage()
     }
 
+    @Test func compactionDuringARefusedSnapshotCounts() {
+        start(freeBytes: 900_000, isOwnDisk: false)
+        loop(seconds: 200)
+        leaveFree(70_000)
+        rig.member.storeBytes += 50_000
+        rig.member.historyBytes = 50_000
+        rig.afterSnapshot = { [unowned rig] in
+            rig.member.storeBytes -= rig.member.historyBytes
+            rig.member.historyBytes = 0
+        }
+
+        loop(seconds: 10)
+
+        expectNewestStateWithoutDamage()
+    }
+
     @Test func snapshotReplacesChangesThatAreLargerThanTheDirectory() {
         start(freeBytes: 300_000, isOwnDisk: false)
         rig.run(seconds: 10)

@@ -15,6 +15,7 @@ struct RoomState: Sendable {
     /// The end of the last relief; nil if files have expired since.
     var reliefMilliseconds: Int?
     var bytesSinceRelief = 0
+    /// The store's largest size during the last relief. A compaction may end while its snapshot is being written.
     var storeBytesAtRelief = 0
     var history = HistorySizes()
     /// The sizes of the incremental files that were written since the last listing began.
@@ -96,6 +97,7 @@ extension BackupTurn {
         guard isNew || !isRecent || hasGrown || isNewlyRefused || wasCompacted else { return false }
 
         room.waitingBytes = bytes
+        room.storeBytesAtRelief = member.storeBytes
         effects.wakesOtherLane = true
         return true
     }
@@ -224,7 +226,6 @@ extension BackupTurn {
     mutating func endRelief() {
         guard snapshots.round.relief.take() != nil else { return }
 
-        room.storeBytesAtRelief = member.storeBytes
         room.waitingBytes = nil
         room.reliefMilliseconds = member.milliseconds
         room.bytesSinceRelief = 0
