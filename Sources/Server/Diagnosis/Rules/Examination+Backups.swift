@@ -33,11 +33,13 @@ extension Examination {
         if backups.isLocationFull {
             let thinning = report.flags.filter { $0.name.hasPrefix("backup-keep-") && $0.value != "0" }
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
-            let others = backups.otherHistories.isEmpty ? "" : " give up another history with `backup remove`,"
+            let others = backups.otherHistories.isEmpty ? "" : " give up another history with `backup remove`, or"
             add(
                 .warning, .backupLocationFull, "The backup location of \(member.title) is full.",
-                why: "No new backup is saved. The location needs space for one more snapshot than it keeps.",
-                remedy: "Give the location more space,\(others) or lower \(flags) and run on the member's host:",
+                why: "No new backup is saved. The location needs space for one more snapshot than it keeps. On the "
+                    + "host's own disk, backups also leave a reserve for the store and the pods.",
+                remedy: "Free space there, and the backups resume by themselves. If that is not possible,\(others) "
+                    + "lower \(flags). That takes a restart, which leaves the waiting changes out of the history:",
                 command: "systemctl restart \(service)")
         }
 
