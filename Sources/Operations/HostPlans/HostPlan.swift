@@ -65,10 +65,13 @@ package struct HostPlan: Equatable, Sendable {
 package struct Line: Equatable, Sendable, CustomStringConvertible {
     package let topic: String
     package let text: String
+    /// The sentence that a script gets among the warnings; nil if the line is no warning.
+    package let warning: String?
 
-    package init(_ topic: String, _ text: String) {
+    package init(_ topic: String, _ text: String, warning: String? = nil) {
         self.topic = topic
         self.text = text
+        self.warning = if topic == "warning" { text } else { warning }
     }
 
     package var description: String {

@@ -40,7 +40,7 @@ extension Line {
         let lines = description.split(separator: "\n").map { TerminalText.line(String($0)) }.joined(separator: "\n")
         guard HostOutput.isJSON else { return Output.write(text: lines + "\n") }
 
-        if topic == "warning" { HostOutput.note { $0.warnings.append(text) } }
+        if let warning { HostOutput.note { $0.warnings.append(warning) } }
         Output.error(lines)
     }
 }

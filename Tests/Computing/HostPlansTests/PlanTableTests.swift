@@ -348,7 +348,7 @@ import Testing
 
     @Test func inviteNamesTheRestarts() throws {
         let first = try Situation("", .single, .invite()).plan(on: ModelHost.single.found)
-        #expect(first.summary.contains(Line("", SetupPlanner.leaseAdvice)))
+        #expect(first.summary.map(\.text).contains(SetupPlanner.leaseAdvice))
 
         let later = try Situation("", .single, .invite()).plan(on: ModelHost.member(beside: [ModelHost.partner]).found)
         #expect(later == HostPlan(steps: [.invite(replacing: nil, seconds: 60)]))

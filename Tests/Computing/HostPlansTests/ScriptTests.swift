@@ -110,6 +110,31 @@ import Testing
         }
     }
 
+    private static let memberBeforeK3s = ModelHost.member(beside: [ModelHost.partner]).changed {
+        $0.found.store?.contents?.hasK3sData = false
+        $0.found.store?.contents?.hasKubernetesData = false
+        $0.found.store?.contents?.fittingK3sTokens = []
+    }
+
+    private static let warnings: [(Situation, String)] = [
+        (Situation("local backups", .bare, .setup()), "on the store's own disk"),
+        (Situation("the first code", .single, .invite()), "restart the pods that watch Leases"),
+        (Situation("a second token", memberBeforeK3s, .setup { $0.k3sToken = "other" }), "only on this host"),
+    ]
+
+    @Test(arguments: warnings) func aScriptIsWarned(_ situation: Situation, text: String) throws {
+        let warnings = try situation.plan(on: situation.host.found).summary.compactMap(\.warning)
+        #expect(warnings.contains { $0.contains(text) }, "\(warnings)")
+    }
+
+    @Test func theClustersOwnTokenNeedsNoWarning() throws {
+        var request = SetupRequest()
+        request.k3sToken = "own"
+        request.notifyURL = "https://ntfy.example/new"
+
+        #expect(try HostPlan.setup(request, on: Self.memberBeforeK3s.found).summary.compactMap(\.warning) == [])
+    }
+
     @Test func theReportSaysWhereTheDataIs() {
         let hosts: [String: ModelHost] = [
             "none": .bare, "sqlite": .onSQLite, "etcd": .onEtcd, "store": .single,

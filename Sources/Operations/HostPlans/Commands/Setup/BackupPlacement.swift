@@ -25,7 +25,8 @@ extension HostPlan {
     mutating func tellOfSplitBackups(in location: String, on host: HostFacts) {
         guard location == HostPath.localBackups || host.directories[location]?.isOfThisHost == true else { return }
         let remedy = "For complete backups, run on every host: martletctl setup --backup-to SHARE"
-        tell("backups", "\(Self.textOfSplitBackups(in: location)). \(remedy)")
+        let text = "\(Self.textOfSplitBackups(in: location)). \(remedy)"
+        summary.append(Line("backups", text, warning: text))
     }
 
     /// - Parameter file: What the restored host inherits.
@@ -55,8 +56,11 @@ extension HostGoal {
         record.meantLocation = inherited ?? before?.meantLocation ?? ""
     }
 
-    var textOfLocation: String {
-        "to \(location)" + (host.isOnStoreDisk(location) ? ", which is on the store's own disk" : "")
+    var lineOfLocation: Line {
+        guard host.isOnStoreDisk(location) else { return Line("backups", "to \(location)") }
+
+        let text = "to \(location), which is on the store's own disk"
+        return Line("backups", text, warning: "the backups go \(text)")
     }
 
     /// The advice to repeat the flags on the other servers, because each has its own settings for backups and

@@ -115,8 +115,9 @@ extension SetupPlanner {
 
         goal.transfer?.describe(in: &plan)
         if goal.isOneOfSeveral { plan.summary += goal.elections.summary }
-        if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
+        if goal.isNewLocation { plan.summary.append(goal.lineOfLocation) }
         describeLeases()
+        warnOfSecondToken()
 
         let replacesStore = !goal.situation.keepsStore && host.store != nil
         let replacesData = k3sDirectory == .moveAside || replacesStore
@@ -124,10 +125,22 @@ extension SetupPlanner {
         if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and continue?" : "Continue?" }
     }
 
+    /// Until k3s has run, a cluster's token can still be replaced, but only on one host at a time.
+    private mutating func warnOfSecondToken() {
+        guard goal.given.k3sToken != nil, goal.recovery.k3sToken != host.record?.k3sToken else { return }
+        guard let store = host.store, store.contents?.hasK3sData == false, !store.otherServers.isEmpty else { return }
+
+        let others = store.otherServers.map(\.title).joined(separator: " and ")
+        plan.tell(
+            "warning",
+            "this replaces k3s' token only on this host, and k3s needs the same one on all servers. Before you "
+                + "install k3s, give it to `martletctl setup` on \(others) too")
+    }
+
     private mutating func describeLeases() {
         if goal.leasesLeaveMemory {
             plan.tell("Leases", "those in memory are dropped. If only a chart creates one, apply that chart again")
-            plan.tell("", Self.leaseAdvice)
+            plan.summary.append(Line("", Self.leaseAdvice, warning: Self.leaseAdvice))
         }
         guard goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil else { return }
 
