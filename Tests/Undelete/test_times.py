@@ -54,5 +54,5 @@ class Times(Case):
 
         refusal = self.changes("2025-10-26 02:30")
         self.assertNotEqual(refusal.returncode, 0)
-        first, second = re.findall(r"2025-10-26 02:30:00 \w+", refusal.stderr)
+        first, second = re.search(r"write (.+) or (.+)", refusal.stderr).groups()
         self.assertEqual(self.seconds(second) - self.seconds(first), 3600)

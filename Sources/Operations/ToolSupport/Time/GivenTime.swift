@@ -65,7 +65,7 @@ package struct GivenTime {
         }
 
         guard moments.count == 1 else {
-            let choices = moments.map(describe).joined(separator: " or ")
+            let choices = moments.map { LocalTime.text($0) }.joined(separator: " or ")
             throw .badArguments("\(subject) is ambiguous, because the clocks were put back: write \(choices)")
         }
         return moments[0]

@@ -138,6 +138,9 @@ struct ChangesPrinter {
             lines.append(line)
         }
         if let source { lines.append("Changes after revision \(report.revisions.upperBound) are not in \(source).") }
+        if report.query.untilSeconds != nil, !report.groups.isEmpty {
+            lines.append("If an action went on after --until, its entry and its command cover only the part before.")
+        }
 
         guard report.list.changes.contains(where: { $0.seconds == nil }) else { return lines }
         if report.query.sinceSeconds != nil { lines.append("A change without a time may be older than --since.") }
