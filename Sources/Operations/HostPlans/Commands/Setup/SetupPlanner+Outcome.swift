@@ -133,8 +133,8 @@ extension SetupPlanner {
         let others = store.otherServers.map(\.title).joined(separator: " and ")
         plan.tell(
             "warning",
-            "this replaces k3s' token only on this host, and k3s needs the same one on all servers. Before you "
-                + "install k3s, give it to `martletctl setup` on \(others) too")
+            "this replaces k3s' token only on this host, and k3s needs the same one on all servers. Unless they "
+                + "have it, give it to `martletctl setup` on \(others) before you install k3s")
     }
 
     private mutating func describeLeases() {
