@@ -106,7 +106,13 @@ extension Store {
         // A zero byte turns the leaf's last key into the smallest key after it.
         pass.cursor.append(0)
 
-        withState { $0.index.trimLeaf(applier.pointee.path, to: pass.target, &removed) }
+        withState { state in
+            let countBefore = removed.count
+            let bytesBefore = state.liveBytes
+            state.index.trimLeaf(applier.pointee.path, to: pass.target, &removed)
+            state.sweptVersions += removed.count - countBefore
+            state.sweptBytes += bytesBefore - state.liveBytes
+        }
         return true
     }
 }

@@ -118,6 +118,11 @@ extension Store {
         invariant(isBatchInFlight.load(ordering: .relaxed), "a batch is persisted that was never taken")
         isBatchInFlight.store(false, ordering: .relaxed)
         measureBackend()
+
+        withState { state in
+            state.sweptVersions -= batch.deletions.count
+            if state.sweptVersions == 0 { state.sweptBytes = 0 }
+        }
         guard batch.endsEntry else { return }
 
         let mark = batch.through

@@ -116,7 +116,7 @@ package final class Store: @unchecked Sendable {
                 metaBytes: state.metaBytes,
                 rowBytes: state.index.totals.liveRowBytes, tailBytes: state.tail.bytes,
                 unpersistedBytes: state.unpersistedBytes, pendingDeletions: state.pendingDeletions,
-                commitRequestIndex: state.commitRequestIndex)
+                sweptBytes: state.sweptBytes, commitRequestIndex: state.commitRequestIndex)
         }
     }
 

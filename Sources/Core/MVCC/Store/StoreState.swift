@@ -56,6 +56,8 @@ package struct StoreNumbers: Equatable, Sendable {
     package var unpersistedBytes: Int
     /// Removals that wait for the backend.
     package var pendingDeletions: Int
+    /// The bytes that have left `liveBytes` through a sweep, but that an image of the backend may still contain.
+    package var sweptBytes: Int
     /// The last entry that has asked for a commit.
     package var commitRequestIndex: LogIndex
 
@@ -131,6 +133,10 @@ struct StoreState: ~Copyable {
 
     var sweepItems = Deque<SweepItem>()
     var pendingDeletions = 0
+    /// The number of versions that the sweep has taken from the index, and whose removal is not durable yet.
+    var sweptVersions = 0
+    /// An upper bound of their size. It falls only when none is left.
+    var sweptBytes = 0
     var pins: [PinSlot] = []
     /// The revisions pinned by `HistoryPin`s and by compactions without a hash.
     var history = PinSet()

@@ -110,6 +110,24 @@ private struct StoreRun {
         #expect(run.commits == 3)
     }
 
+    @Test("Swept versions count until the backend has removed them")
+    func sweptBytes() throws {
+        var run = try StoreRun()
+        try run.begin()
+        for _ in 0..<3 { try run.apply(run.fixture.put()) }
+        try run.apply(run.fixture.entry(.compact(4)))
+        try run.run(milliseconds: 0)
+        let before = run.fixture.store.numbers()
+
+        while run.fixture.store.sweepStep(maxKeys: 10) == .more {}
+        let swept = run.fixture.store.numbers()
+        #expect(swept.liveBytes < before.liveBytes)
+        #expect(swept.liveBytes + swept.sweptBytes == before.liveBytes)
+
+        try run.run(milliseconds: 0)
+        #expect(run.fixture.store.numbers().sweptBytes == 0)
+    }
+
     @Test("A compaction and its removals, a new member, and 2 MiB are committed at once")
     func pressingChanges() throws {
         var run = try StoreRun()

@@ -89,8 +89,8 @@ final class BackupSteps: Sendable {
         var member = BackupMember(
             id: id, lineage: lineage, milliseconds: BackupMetrics.nowMilliseconds, seconds: UTCTime.now)
         member.revision = numbers.currentRevision
-        member.storeBytes = numbers.liveBytes
-        member.historyBytes = numbers.historyBytes
+        member.storeBytes = numbers.liveBytes + numbers.sweptBytes
+        member.historyBytes = numbers.historyBytes + numbers.sweptBytes
         member.beganEmpty = origin.awaitsBootstrap && lineage.ancestors.isEmpty
         member.leader = MemberID(raft.leader.load(ordering: .relaxed))
         if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }
