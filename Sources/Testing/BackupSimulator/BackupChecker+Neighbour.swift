@@ -15,7 +15,7 @@ extension BackupChecker {
     func checkThinning(
         of name: BackupName, on disk: SharedDisk, by member: SimulatedMember, _ process: SimulatedProcess
     ) throws(BackupViolation) {
-        let usage = process.lanes[.snapshots]?.usage ?? location.usage(for: process)
+        let usage = process.lanes[.snapshots]?.usage ?? location.usage(extras: process.extras)
         func violation(_ checker: String, _ reason: String) -> BackupViolation {
             BackupViolation(checker: checker, message: "\(member.title) removes \(name.text), \(reason): \(usage)")
         }
@@ -38,26 +38,25 @@ extension BackupChecker {
     func checkSending(_ bytes: Int, by member: SimulatedMember, _ process: SimulatedProcess) throws(BackupViolation) {
         guard let disk = location.disk else { return }
 
-        let usage = process.lanes[.changes]?.usage ?? location.usage(for: process)
+        let usage = process.lanes[.changes]?.usage ?? location.usage(extras: [])
         let leftBytes = usage.freeBytes - SharedDisk.wholeBlocks(bytes)
         guard disk.fitsSnapshot(freeBytes: usage.freeBytes) else { return }
         func violation(_ checker: String, _ reason: String) -> BackupViolation {
             BackupViolation(checker: checker, message: "\(member.title) writes \(bytes) bytes, \(reason): \(usage)")
         }
 
-        // A former leader sends its last entries without knowing the files of its successor. The successor sees
-        // the space that they take at once, but learns only from its next listing that they are history.
-        guard !member.isReplaced else { return }
-        let historyBytes = usage.incrementalBytes - usage.unseenBytes
+        // A former leader sends its last entries without knowing the files of its successor.
+        let isReplaced = member.cluster.leader != nil && member.cluster.leader !== member
+        guard !isReplaced else { return }
 
-        let isLarge = historyBytes > SharedDisk.smallBytes
+        let isLarge = usage.incrementalBytes > SharedDisk.smallBytes
         if isLarge, !disk.fitsSnapshot(freeBytes: leftBytes) {
             throw violation("resume", "which take the room for a snapshot")
         }
 
         let isLeading = member.cluster.leader === member && process.chainTerm == process.term
         let canThin = isLeading && world.now - process.failureTime > Self.retryMilliseconds
-        let wouldRegain = usage.freeBytes + historyBytes - SharedDisk.snapshotBytes > disk.imageBytes
+        let wouldRegain = usage.freeBytes + usage.incrementalBytes - SharedDisk.snapshotBytes > disk.imageBytes
         if canThin, isLarge, wouldRegain, leftBytes < disk.imageBytes {
             throw violation("images", "although a thinning would keep \(disk.imageBytes) free")
         }
@@ -74,10 +73,6 @@ extension BackupChecker {
         throw BackupViolation(
             checker: "resume", message: "a snapshot has fitted for \(waitedMilliseconds) ms, but entry \(index) waits")
     }
-}
-
-extension SimulatedMember {
-    var isReplaced: Bool { cluster.leader != nil && cluster.leader !== self }
 }
 
 extension SharedDisk.Usage {

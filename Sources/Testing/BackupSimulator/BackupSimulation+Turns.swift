@@ -194,7 +194,7 @@ extension BackupSimulation {
     }
 
     private func measure(_ lane: BackupLane, _ process: SimulatedProcess) -> BackupEvent {
-        if location.disk != nil { process.lanes[lane]?.usage = location.usage(for: process) }
+        if location.disk != nil { process.lanes[lane]?.usage = location.usage(extras: process.extras) }
         if bug == .ignoreRoom { return .measured(nil) }
         if bug == .fillAtStop, process.isStopping { return .measured(nil) }
 
@@ -229,9 +229,8 @@ extension BackupSimulation {
         process.lanes[lane]?.refusedSince = nil
         let isGarbled = location.faults.contains(.garbles)
         let file = BackupFile(name, sizeBytes: bytes)
-        var stored = SimulatedLocation.Stored(file: file, isBad: isGarbled, isOfFormerLeader: member.isReplaced)
-        if !isGarbled { stored.witnesses = [process.number] }
-        location.put(stored)
+        location.put(
+            SimulatedLocation.Stored(file: file, isBad: isGarbled, witnesses: isGarbled ? [] : [process.number]))
 
         if name.kind == .snapshot {
             process.seen = process.seen.filter { $0 != name } + [name]

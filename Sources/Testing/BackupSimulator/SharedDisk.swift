@@ -15,8 +15,6 @@ struct SharedDisk {
         let incrementalBytes: Int
         /// The size of the snapshots that the observing process may have saved ahead of its schedule.
         let extraBytes: Int
-        /// The part of `incrementalBytes` that a former leader has written since the process last listed the location.
-        let unseenBytes: Int
     }
 
     private(set) var reserveBytes = 0

@@ -14,8 +14,6 @@ final class SimulatedLocation {
         var isBad = false
         /// The processes that can notice damage to the file, because they know its earlier size or have read it back.
         var witnesses: Set<Int> = []
-        /// True if another member was already leading when the file was written.
-        var isOfFormerLeader = false
 
         var name: BackupName { file.name }
         var sizeBytes: Int { file.sizeBytes ?? 0 }
@@ -70,16 +68,12 @@ final class SimulatedLocation {
         return room.freeBytes - SharedDisk.wholeBlocks(bytes) >= disk.reserveBytes
     }
 
-    func usage(for process: SimulatedProcess) -> SharedDisk.Usage {
+    func usage(extras: Set<String>) -> SharedDisk.Usage {
         let whole = files.filter { !$0.file.isPart }
-        let incremental = whole.filter { $0.name.kind == .changes }
-        let unseen = incremental.filter { $0.isOfFormerLeader && !$0.witnesses.contains(process.number) }
-
         return SharedDisk.Usage(
             freeBytes: room.freeBytes,
-            incrementalBytes: SharedDisk.bytes(of: incremental),
-            extraBytes: SharedDisk.bytes(of: whole.filter { process.extras.contains($0.name.text) }),
-            unseenBytes: SharedDisk.bytes(of: unseen))
+            incrementalBytes: SharedDisk.bytes(of: whole.filter { $0.name.kind == .changes }),
+            extraBytes: SharedDisk.bytes(of: whole.filter { extras.contains($0.name.text) }))
     }
 
     /// Notes that files were lost or spoiled without their writer's knowledge.

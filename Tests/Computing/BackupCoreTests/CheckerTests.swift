@@ -70,22 +70,6 @@ import Testing
         #expect(objects(afterSeconds: 1))
     }
 
-    @Test(arguments: [true, false]) func formerLeadersLastFileIsHistoryFromTheNextListing(isOfFormerLeader: Bool) throws
-    {
-        let leader = try #require(cluster.leader)
-        func maySend() -> Bool { (try? BackupChecker(world).checkSending(100, by: leader, process)) != nil }
-
-        let text = "martlet-chain-000001-0000000000000007-000000000001-000000000002-t1-r2-20260126T000000Z.changes"
-        let file = BackupFile(try #require(BackupName(text)), sizeBytes: 100_000)
-        world.location.put(SimulatedLocation.Stored(file: file, isOfFormerLeader: isOfFormerLeader))
-        world.location.disk = SharedDisk(isOfHost: true)
-        world.location.disk?.neighbourBytes = 800_000
-        #expect(maySend() == isOfFormerLeader)
-
-        _ = world.location.list(.all, by: process.number)
-        #expect(!maySend())
-    }
-
     /// Otherwise a restore over a store that has only its first entry would end the files of every branch.
     @Test(arguments: [[3], [3, 3, 8]] as [[UInt64]]) func simulatedStoreKnowsItsFirstTerm(terms: [UInt64]) {
         let log = SimulatedLog(records: terms.map { SimulatedLog.Record(term: Term($0), revision: 1, time: 0) })

@@ -3,6 +3,12 @@ import Testing
 
 /// Runs the simulation of backups with fixed seeds, and proves that its checker finds planted bugs.
 @Suite struct SimulationTests {
+    /// In this seed, a stopping leader makes the history large after its successor has begun a chain.
+    @Test func formerLeadersLastFilesCount() {
+        let report = BackupSimulation.run(seed: 1872)
+        #expect(report.violation == nil, "\(report.failureText ?? "")")
+    }
+
     @Test func fixedSeedsPassAndCauseWhatTheyAreFor() {
         var counters: [String: Int] = [:]
         for seed in 1...24 as ClosedRange<UInt64> {

@@ -137,6 +137,16 @@ extension BackupTurn {
         room.unlistedSizes.append(receipt.sizeBytes)
     }
 
+    /// Takes this lane's listing of the whole location. A former leader may have added files since the inventory.
+    mutating func noteIncrementalSizes(among listed: [BackupFile]) {
+        let files = listed.filter { $0.name.kind == .changes && isOwn($0) }
+        room.history.incremental = files.compactMap(\.sizeBytes)
+
+        guard let inventory = snapshots.inventory else { return }
+        let known = Set(inventory.files.map(\.text))
+        room.unlistedSizes = files.filter { !known.contains($0.text) }.compactMap(\.sizeBytes)
+    }
+
     /// Leaves out the unsent entries that a snapshot has superseded. No restore could reach their files, and a reader
     /// would take the hole before them for damage.
     mutating func skipToNewBase() {

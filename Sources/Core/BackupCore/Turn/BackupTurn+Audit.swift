@@ -138,6 +138,7 @@ extension BackupTurn {
     /// Updates the lag from a listing of the whole location, which replaces the audit while the chain has no snapshot.
     private mutating func finishReview(of files: [BackupFile], _ link: ChainLink) {
         ledger.learn(files, member)
+        noteIncrementalSizes(among: files)
         if !link.hasSnapshot, let since = lossStart(among: files.filter(ledger.isSound).map(\.name)) {
             lag.beginLoss(since: since)
         }
