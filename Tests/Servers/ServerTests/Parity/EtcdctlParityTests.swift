@@ -158,7 +158,7 @@ extension ServerTests {
         }
 
         @Test("check perf", .soak)
-        func checkPerf() async throws {
+        func checkPerfInRealTime() async throws {
             try await withServer { server in
                 let result = try await server.etcdctl(["check", "perf", "--load=s"], atMost: .seconds(120))
                 #expect(result.exitStatus == 0, "\(result.output) \(result.errors)")
