@@ -44,5 +44,11 @@ package final class AdvisoryLock: Sendable {
         }
     }
 
-    deinit { if descriptor >= 0 { close(descriptor) } }
+    deinit { if descriptor >= 0 { closeUnlocked(descriptor) } }
+}
+
+/// Ends an `flock` at once, even if a child process that is just starting has a copy of the descriptor.
+func closeUnlocked(_ descriptor: Int32) {
+    flock(descriptor, LOCK_UN)
+    close(descriptor)
 }

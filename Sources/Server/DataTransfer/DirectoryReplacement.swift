@@ -155,7 +155,7 @@ package final class DirectoryReplacement {
     private var isLockedByEtcd: Bool {
         let descriptor = open(layout.store, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
-        defer { close(descriptor) }
+        defer { closeUnlocked(descriptor) }
         return flock(descriptor, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
     }
 

@@ -111,5 +111,5 @@ private final class EtcdLock {
         }
     }
 
-    deinit { if descriptor >= 0 { close(descriptor) } }
+    deinit { if descriptor >= 0 { closeUnlocked(descriptor) } }
 }

@@ -1,4 +1,5 @@
 internal import CMartletPlatform
+internal import Glibc
 package import MartletIOInterfaces
 internal import MartletPrimitives
 internal import Synchronization
@@ -195,6 +196,13 @@ private final class SystemFileLock: FileLock {
 
     init(_ file: sending SystemFile) { self.file = Mutex(file) }
 
-    // Closing the only descriptor of the file releases its `flock`.
-    func release() { file.withLock { $0 = nil } }
+    deinit { release() }
+
+    /// Closing would not suffice: a child process that is just starting has a copy of every descriptor.
+    func release() {
+        file.withLock { file in
+            if let descriptor = file?.descriptor { flock(descriptor, LOCK_UN) }
+            file = nil
+        }
+    }
 }
