@@ -234,11 +234,16 @@ test-servers: libraries
 	@$(STEP) surface ./scripts/surface check $(RELEASE)
 	@$(STEP) link $(MAKE) --no-print-directory test-link
 	@$(MAKE) --no-print-directory --jobs 3 --output-sync=target test-network test-suites test-conformance
-	@$(STEP) servers $(TEST) servers $(call only,$(SERVERS))
+	@$(STEP) servers $(MAKE) --no-print-directory --keep-going $(SERVERS)
 	@$(STEP) "make cluster" ./scripts/cluster --check
 	@$(STEP) trace ./scripts/test-trace
 	@$(STEP) "build: make run" $(MAKE) --no-print-directory dev-build
 	@MARTLET_DOWNLOADS=none $(STEP) "make run" ./scripts/test-installation --pattern last_readme.py
+
+# A test's time limit includes its wait for the others of the same run, so each of these targets has a run of its own.
+.PHONY: $(SERVERS)
+$(SERVERS):
+	@$(TEST) $@ $(call only,$@) $(if $(MARTLET_SOAK),$(NOT_AGAIN))
 
 # The network's tests run one at a time, and the conformance suite mostly waits, so these three run side by side.
 CONFORM := $(RELEASE)/martlet-conformance --server-command $(RELEASE)/martlet --cases conformance/cases --quiet \
@@ -487,7 +492,7 @@ soak-computing:
 soak-suites:
 	$(TEST) long-suites $(call only,$(SUITES)) $(NOT_AGAIN)
 soak-servers:
-	$(TEST) long-servers $(call only,$(SERVERS)) $(NOT_AGAIN)
+	@$(MAKE) --no-print-directory --keep-going $(SERVERS)
 soak-differential:
 	$(TEST) differential --filter ServerTests.Differential
 soak-endless:
