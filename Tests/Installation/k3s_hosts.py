@@ -171,3 +171,7 @@ class K3sHost(Host):
             until {when}; do kill -0 $! || {{ cat killed.log; exit 1; }}; sleep 0.01; done
             kill -KILL $!
         """)
+
+    def await_end_of_command(self) -> None:
+        """The children of a killed command keep its lock, and the doctor takes it for running until they exit."""
+        self.run("flock --shared /run/martlet-host.lock true")

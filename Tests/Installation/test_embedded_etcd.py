@@ -60,6 +60,7 @@ class EmbeddedEtcd(HostCase):
 
     def finish(self, host: K3sHost) -> None:
         """Runs the command that the doctor names."""
+        host.await_end_of_command()
         self.command(host, re.findall(r"^ *\$ (.*)", self.refused(host, DOCTOR), re.M)[0] + " --yes")
 
     def show_pauses(self) -> None:

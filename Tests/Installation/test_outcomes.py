@@ -102,6 +102,7 @@ class Outcomes(HostCase):
         eventually(host.run, f"martletctl restore --rehearse --to-revision {revision}")
         host.run("k3s kubectl create configmap mistake")
         host.kill_inside(f"martletctl restore --yes --to-revision {revision}", when=marked("restor"))
+        host.await_end_of_command()
         self.obey_doctor()
         self.assertNotIn("mistake", host.objects())
         host.run("test ! -e /var/lib/martlet/member/wal; ls /mnt/ssd/martlet-wal/*.wal")

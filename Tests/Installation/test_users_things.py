@@ -49,6 +49,7 @@ class UsersThings(HostCase):
         host.run(fill_etcd(SERVER))
         host.kill_inside(f"martletctl setup --yes --backup-to {BACKUPS} --name chosen", when=marked("importing"))
         self.assertEqual(host.run("stat -c %a /etc/martlet/request"), "600")
+        host.await_end_of_command()
         [finish] = re.findall(r"^ *\$ (.*)", self.refused(host, DOCTOR), re.M)
         self.assertIn("metrics  stay at", self.command(host, finish + " --yes"))
         host.run(f"""
