@@ -15,7 +15,8 @@ class Growth(AnsibleCase):
     def interrupt(self, host: K3sHost, when: str) -> None:
         """Kills the playbook, and cuts the host's power, as soon as a condition holds there."""
         playbook = self.start(f"exec {ROOT}/scripts/ansible {PLAY}", ready="PLAY")
-        host.run(f"until {when}; do sleep 0.02; done", seconds=PLAY_SECONDS)
+        # The command is suspended at once, because a fast host could finish it before the power is off.
+        host.run(f"until {when}; do sleep 0.02; done; kill -STOP $(pidof martletctl)", seconds=PLAY_SECONDS)
         host.power_off()
         self.stop(playbook)
 
