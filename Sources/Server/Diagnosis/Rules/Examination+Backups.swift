@@ -39,7 +39,8 @@ extension Examination {
                 why: "No new backup is saved. The location needs space for one more snapshot than it keeps. On the "
                     + "host's own disk, backups also leave a reserve for the store and the pods.",
                 remedy: "Free space there, and the backups resume by themselves. If that is not possible,\(others) "
-                    + "lower \(flags). That takes a restart, which leaves the waiting changes out of the history:",
+                    + "lower \(flags). That takes a restart on the member's host, which leaves the waiting changes "
+                    + "out of the history:",
                 command: "systemctl restart \(service)")
         }
 
