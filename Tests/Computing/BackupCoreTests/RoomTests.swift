@@ -225,6 +225,21 @@ import Testing
         #expect(rig.room?.freeBytes ?? 0 > Self.evictionBytes)
     }
 
+    @Test func reliefThatLostItsReasonDoesNotDelayTheNext() {
+        start(freeBytes: 9_000_000)
+        loop(seconds: 400)
+
+        leaveFree(1_800_000)
+        rig.runRound(.changes)
+        leaveFree(900_000)
+        rig.runRound(.snapshots)
+        #expect(rig.status.facts.thinned == nil)
+
+        leaveFree(1_800_000)
+        rig.run(seconds: 10)
+        #expect(rig.room?.freeBytes ?? 0 > Self.evictionBytes)
+    }
+
     @Test func nothingGoesWhenOtherFilesTakeTheReserve() {
         start(freeBytes: 9_000_000)
         rig.run(seconds: 1300)

@@ -9,6 +9,12 @@ import Testing
         #expect(report.violation == nil, "\(report.failureText ?? "")")
     }
 
+    /// In this seed, the neighbour frees the disk so slowly that one file decides whether a thinning regains the limit.
+    @Test func lastFileOfARoundCountsOnce() {
+        let report = BackupSimulation.run(seed: 1_798_793_820_260)
+        #expect(report.violation == nil, "\(report.failureText ?? "")")
+    }
+
     @Test func fixedSeedsPassAndCauseWhatTheyAreFor() {
         var counters: [String: Int] = [:]
         for seed in 1...24 as ClosedRange<UInt64> {

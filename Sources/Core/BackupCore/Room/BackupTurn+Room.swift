@@ -135,6 +135,11 @@ extension BackupTurn {
         room.bytesSinceSnapshot += receipt.sizeBytes
         room.history.incremental.append(receipt.sizeBytes)
         room.unlistedSizes.append(receipt.sizeBytes)
+
+        // The round's last file is not followed by a measurement. Its blocks must not count as free and as removable.
+        guard case .known(var disk) = changes.reading else { return }
+        disk.freeBytes = max(0, disk.freeBytes - disk.wholeBlocks(receipt.sizeBytes))
+        changes.reading = .known(disk)
     }
 
     /// Takes this lane's listing of the whole location. A former leader may have added files since the inventory.
@@ -202,7 +207,12 @@ extension BackupTurn {
 
         snapshots.round.relief = .done
         guard case .known(let disk) = snapshots.round.reading, let thinning = thinning() else { return nil }
-        let budget = RoomBudget(disk, thinning.sizes, size: nextSnapshotSize, waitingBytes: room.waitingBytes ?? 0)
+        let waitingBytes = room.waitingBytes ?? 0
+        let budget = RoomBudget(disk, thinning.sizes, size: nextSnapshotSize, waitingBytes: waitingBytes)
+
+        // If other files have taken the request's reason away, the relief has not failed, and the next needs no pause.
+        let request = RoomBudget(disk, room.history, size: nextSnapshotSize, waitingBytes: waitingBytes)
+        if request.limit == nil { room.reliefLimit = nil }
 
         switch step {
         case .expire:
