@@ -299,13 +299,20 @@ enum SocketOwner {
     /// Column 10 of the line of `/proc/net/tcp` whose local address is 127.0.0.1 with this port.
     private static func inode(localPort: Int) -> Substring? {
         let port = String(localPort, radix: 16, uppercase: true)
-        let local = "0100007F:" + String(repeating: "0", count: 4 - port.count) + port
+        let lineStart = ": 0100007F:" + String(repeating: "0", count: 4 - port.count) + port
 
-        for line in table().split(separator: "\n") where line.contains(local) {
-            let columns = line.split(separator: " ")
-            if columns.count > 9, columns[1] == local, columns[9] != "0" { return columns[9] }
+        // Other tests leave thousands of closed connections in the table. Swift's own search would block the links'
+        // event loop until the members' handshakes time out.
+        return table().withCString { text in
+            var rest = text
+            while let start = strstr(rest, lineStart) {
+                let line = UnsafeRawBufferPointer(start: start, count: Int(strcspn(start, "\n")))
+                let columns = String(decoding: line, as: UTF8.self).split(separator: " ")
+                if columns.count > 9, columns[9] != "0" { return columns[9] }
+                rest = UnsafePointer(start + line.count)
+            }
+            return nil
         }
-        return nil
     }
 
     /// The table of connections. The kernel returns it in parts, and `FileManager` would stop after the first one.
