@@ -175,6 +175,9 @@ class K3sUpgrade(HostCase):
         keys = host.root / "srv/keys.yaml"
         keys.write_text(OWN_KEY)
         host.install_k3s("--kube-apiserver-arg encryption-provider-config=/srv/keys.yaml")
+        if REAL_K3S:
+            # A young k3s may have no Secret of its own yet.
+            host.run("k3s kubectl create secret generic earlier --namespace kube-system")
         self.command(host, SETUP)
 
         other = OWN_KEY.replace("name: own", "name: next")
