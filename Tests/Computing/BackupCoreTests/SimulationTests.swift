@@ -3,9 +3,10 @@ import Testing
 
 /// Runs the simulation of backups with fixed seeds, and proves that its checker finds planted bugs.
 @Suite struct SimulationTests {
-    /// In this seed, a stopping leader makes the history large after its successor has begun a chain.
-    @Test func formerLeadersLastFilesCount() {
-        let report = BackupSimulation.run(seed: 1872)
+    /// In these seeds, a stopping leader adds or thins files after its successor has listed them.
+    @Test(arguments: [1872, 1_798_793_823_781, 1_798_793_824_004, 1_798_793_824_724])
+    func formerLeadersLastFilesCount(seed: UInt64) {
+        let report = BackupSimulation.run(seed: seed)
         #expect(report.violation == nil, "\(report.failureText ?? "")")
     }
 

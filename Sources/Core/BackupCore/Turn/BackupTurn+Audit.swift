@@ -85,6 +85,8 @@ extension BackupTurn {
 
     private mutating func beginAudit(_ link: ChainLink) -> BackupAction {
         changes.listing = .audit
+        // During a chain's first snapshot, a former leader may have added files to its own, which take room too.
+        if link.audit.isDue, !schedule.isBucket { return .list(.all) }
         return .list(.chain(link.chain, from: link.audit.start))
     }
 
@@ -103,7 +105,12 @@ extension BackupTurn {
             return nil
         }
 
-        let present = files.filter { !$0.isPart && $0.name.chain == link.chain }
+        var present = files.filter { !$0.isPart && $0.name.chain == link.chain }
+        if case .list(.all) = changes.action {
+            noteIncrementalSizes(among: files)
+            present.removeAll { $0.name.first < link.audit.start }
+        }
+
         if let other = forked(among: present.map(\.name)).max(by: BackupName.precedes) {
             giveUp("a clone of this cluster writes to the same chain")
             // Both clusters may leave the chain at the same moment. One skips a number, so that they do not meet again.

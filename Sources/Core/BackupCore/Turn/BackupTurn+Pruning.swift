@@ -59,7 +59,7 @@ extension BackupTurn {
 
     // MARK: The inventory
 
-    mutating func beginInventory() -> BackupAction {
+    mutating func beginInventory(isWhole: Bool = false) -> BackupAction {
         snapshots.round.listedMilliseconds = member.milliseconds
         room.unlistedSizes = []
         guard let chain = snapshots.round.chain, let known = snapshots.inventory else { return .list(.all) }
@@ -68,7 +68,7 @@ extension BackupTurn {
         let isFresh = ageMilliseconds < AuditPace(schedule).inventoryMilliseconds(names: known.files.count)
         // The first refusals may have causes that only a whole listing shows.
         let hasNewRefusal = refusals.contains { $0.count <= 2 }
-        guard isFresh, !hasNewRefusal else { return .list(.all) }
+        guard isFresh, !hasNewRefusal, !isWhole else { return .list(.all) }
 
         return .list(.chain(chain, from: known.start(ofNewsIn: chain)))
     }

@@ -80,7 +80,10 @@ extension BackupTurn {
             snapshots.inventory?.add(BackupFile(receipt.name, sizeBytes: receipt.sizeBytes))
             return .verify(receipt)
         case (.writeImage, .failed(let failure)): return noteRefused(failure)
-        case (.verify, .done): noteVerified()
+        case (.verify, .done):
+            noteVerified()
+            // A former leader may have finished its own thinning while the snapshot was written.
+            if snapshots.round.isSavingForRoom { return beginInventory(isWhole: true) }
         case (.verify(let receipt), .failed(let failure)):
             if let retry = noteUnverified(receipt, failure) { return retry }
         case (_, .failed(let failure)): return failSnapshot(failure.text)
@@ -94,6 +97,7 @@ extension BackupTurn {
     private mutating func endSnapshots(after event: BackupEvent) -> BackupAction {
         switch (snapshots.action, event) {
         case (.verify, .done): noteVerified()
+        case (.list, .listed): break
         case (.identify(let name), _): noteIdentity(of: name, event)
         case (.remove(let text), _): noteRemoval(of: text, event)
         default: return .end
