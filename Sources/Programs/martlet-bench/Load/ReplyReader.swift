@@ -39,7 +39,10 @@ enum ReplyReader {
         var watchID: Int64 = 0
         var isCreated = false
         var isCanceled = false
+        var isCompacted = false
         var events = 0
+
+        var cancellation: String { isCompacted ? "fell behind a compaction" : "was cancelled" }
     }
 
     /// The revision in the header, which is field 1 of every response; nil when the reply is malformed or has none.
@@ -138,6 +141,7 @@ enum ReplyReader {
                 case .varint(2): result.watchID = try reader.int64()
                 case .varint(3): result.isCreated = try reader.bool()
                 case .varint(4): result.isCanceled = try reader.bool()
+                case .varint(5): result.isCompacted = try reader.int64() > 0
                 case .bytes(11):
                     result.events += 1
                     body(try event(try reader.bytes()))

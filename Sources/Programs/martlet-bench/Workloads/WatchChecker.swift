@@ -18,7 +18,7 @@ final class WatchChecker {
     func receive(_ message: UnsafeRawBufferPointer) {
         let reply = ReplyReader.watch(message) { event in check(event) }
         guard let reply else { return violation("malformed watch response") }
-        if reply.isCanceled { return violation("the watch was cancelled") }
+        if reply.isCanceled { return violation("the watch \(reply.cancellation)") }
 
         guard reply.revision > 0, !reply.isCreated else { return }
         if reply.events == 0 {

@@ -48,7 +48,7 @@ struct WatchWorkload: Sendable {
 
             guard let reply else { return note("malformed watch response") }
             if reply.isCreated { created += 1 }
-            if reply.isCanceled { note("a watch was cancelled") }
+            if reply.isCanceled { note("a watch \(reply.cancellation)") }
 
             guard reply.events > 0 else { return }
             if let before = delivered[reply.watchID], first <= before { note("an event came twice or out of order") }
