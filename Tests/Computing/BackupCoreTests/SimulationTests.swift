@@ -4,7 +4,7 @@ import Testing
 /// Runs the simulation of backups with fixed seeds, and proves that its checker finds planted bugs.
 @Suite struct SimulationTests {
     /// In these seeds, a stopping leader adds or thins files after its successor has listed them.
-    @Test(arguments: [1872, 1_798_793_823_781, 1_798_793_824_004, 1_798_793_824_724])
+    @Test(arguments: [1872, 1_798_793_820_064, 1_798_793_823_781, 1_798_793_824_004, 1_798_793_824_724])
     func formerLeadersLastFilesCount(seed: UInt64) {
         let report = BackupSimulation.run(seed: seed)
         #expect(report.violation == nil, "\(report.failureText ?? "")")

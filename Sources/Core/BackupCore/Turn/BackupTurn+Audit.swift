@@ -16,11 +16,13 @@ struct AuditState: Sendable {
     var auditedMilliseconds: Int
     /// True if the next round must audit, whatever the pace.
     var isDue = false
+    let takeoverMilliseconds: Int
 
     init(otherNames: Int, at milliseconds: Int) {
         self.otherNames = otherNames
         probedMilliseconds = milliseconds
         auditedMilliseconds = milliseconds
+        takeoverMilliseconds = milliseconds
     }
 
     /// The files that a probe must find.
@@ -52,9 +54,20 @@ struct AuditState: Sendable {
 }
 
 extension BackupTurn {
+    /// A former leader writes its last files after the takeover. In a directory they count for the room, so a listing
+    /// from the first interval is repeated.
+    func mayMissFormerLeader(listedAt milliseconds: Int) -> Bool {
+        guard let link = activeLink, !schedule.isBucket, !member.others.isEmpty else { return false }
+        return milliseconds - link.audit.takeoverMilliseconds < schedule.changesMilliseconds
+    }
+
     /// Returns the listing of a probe or an audit; nil if none is due.
     mutating func beginCheck() -> BackupAction? {
         guard let link = activeLink else { return nil }
+        if mayMissFormerLeader(listedAt: link.audit.auditedMilliseconds) {
+            changes.listing = link.hasSnapshot ? .audit : .review
+            return .list(.all)
+        }
         if link.audit.isDue { return beginAudit(link) }
 
         let pace = AuditPace(schedule)
@@ -85,8 +98,6 @@ extension BackupTurn {
 
     private mutating func beginAudit(_ link: ChainLink) -> BackupAction {
         changes.listing = .audit
-        // During a chain's first snapshot, a former leader may have added files to its own, which take room too.
-        if link.audit.isDue, !schedule.isBucket { return .list(.all) }
         return .list(.chain(link.chain, from: link.audit.start))
     }
 

@@ -68,7 +68,8 @@ extension BackupTurn {
         let isFresh = ageMilliseconds < AuditPace(schedule).inventoryMilliseconds(names: known.files.count)
         // The first refusals may have causes that only a whole listing shows.
         let hasNewRefusal = refusals.contains { $0.count <= 2 }
-        guard isFresh, !hasNewRefusal, !isWhole else { return .list(.all) }
+        let mayBeOutdated = mayMissFormerLeader(listedAt: known.listedMilliseconds)
+        guard isFresh, !hasNewRefusal, !mayBeOutdated, !isWhole else { return .list(.all) }
 
         return .list(.chain(chain, from: known.start(ofNewsIn: chain)))
     }
