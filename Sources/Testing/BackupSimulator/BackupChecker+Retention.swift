@@ -146,6 +146,11 @@ extension BackupChecker {
             pinned += snapshots.filter { name in snapshots.first { day(of: $0) == day(of: name) } == name }
         }
 
+        // An idle clone's chain may have a later snapshot, but the newest changes restore only from their own chain.
+        if let chain = files.last?.name.chain, let base = snapshots.last(where: { $0.chain == chain }) {
+            pinned += files.map(\.name).filter { $0.chain == chain && $0.end.index >= base.end.index }
+        }
+
         return files.filter { stored in
             !stored.isBad && !pinned.contains(stored.name)
                 && (position(of: stored.name, in: cluster) ?? oldest) < oldest

@@ -16,6 +16,12 @@ import Testing
         #expect(report.violation == nil, "\(report.failureText ?? "")")
     }
 
+    /// In this seed, the location is full, and an idle clone has saved the latest snapshot.
+    @Test func baseOfTheNewestChangesIsNotNeedless() {
+        let report = BackupSimulation.run(seed: 1_798_793_823_997)
+        #expect(report.violation == nil, "\(report.failureText ?? "")")
+    }
+
     @Test func fixedSeedsPassAndCauseWhatTheyAreFor() {
         var counters: [String: Int] = [:]
         for seed in 1...24 as ClosedRange<UInt64> {
