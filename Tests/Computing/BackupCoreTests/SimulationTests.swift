@@ -22,6 +22,12 @@ import Testing
         #expect(report.violation == nil, "\(report.failureText ?? "")")
     }
 
+    /// This shows a limit. A clone's later files might need the member's own, so a looping writer's backups pause.
+    @Test func cloneThatIsAheadInTheSameChainPreventsThinning() {
+        let report = BackupSimulation.run(seed: 1_798_793_825_277)
+        #expect(report.violation?.checker == "liveness")
+    }
+
     @Test func fixedSeedsPassAndCauseWhatTheyAreFor() {
         var counters: [String: Int] = [:]
         for seed in 1...24 as ClosedRange<UInt64> {
