@@ -43,7 +43,10 @@ import Testing
     @Test(arguments: fixedSeeds) func fixedSeedWithMoves(_ seed: UInt64) {
         let report = SimulationThread.run(SimulationOptions(seed: seed, steps: 100, moves: true))
         #expect(report.violation == nil, "\(report.failureText ?? "")")
-        #expect(report.counters.moves > 0)
+
+        // A pair that loses a log before its first election waits for its operator, which ends the run.
+        let isPairWithoutElection = report.options.memberCount == 2 && report.counters.elections == 0
+        if !isPairWithoutElection { #expect(report.counters.moves > 0) }
     }
 
     @Test(arguments: [1, 2, 3, 4, 5]) func everySizeOfCluster(_ members: Int) {
